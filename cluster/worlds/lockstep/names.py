@@ -78,8 +78,9 @@ class Names:
             return
         if ("/proc/" in path or path == "/etc/mtab") and self._open_in_proc(thread, path, flags):
             return
-        if CACHE in path and not thread.node.root and (own := self._bytecode.file_for(path, flags)):
-            self._open_instead(thread, own, flags)
+        may_be_bytecode = CACHE in path and not thread.node.root
+        if may_be_bytecode and (compiled := self._bytecode.file_for(path, flags)):
+            self._open_instead(thread, compiled, flags)
             return
         if self._fifos.exist and self._fifos.opens(thread, path, flags):
             return
