@@ -53,6 +53,7 @@ WORKLOAD_RULES = "workload_rules"
 FIRST_RULES = 1
 READ_BACK_RULES = 3
 OUTAGE_RULES = 4
+STACK_RULES = 4
 NEWEST_RULES = OUTAGE_RULES
 """The option for which loads and checkers the workloads of a system have, and its values. A stored
 run is repeated with those that it had.

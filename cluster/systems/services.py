@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from cluster.node_names import OWN, names_in, service_of
 from cluster.systems.compose.deployment import containers_of
@@ -74,6 +74,23 @@ def client_nodes(system: System, own: int) -> tuple[str, ...]:
     left_out = getattr(system, "nodes_without_clients", ())
     nodes = [node for node in all_nodes(system, own) if node not in left_out]
     return tuple(node for node in nodes if has_client(kind_of(system, service_of(node))))
+
+
+def stores_of(system: System | type[System]) -> Mapping[str, tuple[str, ...]]:
+    """Return the `client_nodes` of each store of a compose file; nothing for another system."""
+    return getattr(system, "node_stores", {}) if containers_of(system) else {}
+
+
+def methods_of_stores(by_store: Mapping[str, Collection[str]]) -> frozenset[str]:
+    """Return the methods that the client of any store has, each also as ``store/method``."""
+    qualified = [f"{store}/{name}" for store, names in by_store.items() for name in names]
+    return frozenset(qualified).union(*by_store.values())
+
+
+def methods_at(store: str, methods: Collection[str]) -> frozenset[str]:
+    """Return those of `methods_of_stores` that `store` has; all if they name no store."""
+    own = [name.removeprefix(f"{store}/") for name in methods if name.startswith(f"{store}/")]
+    return frozenset(own or methods)
 
 
 def make_services(system: System) -> dict[str, Service]:

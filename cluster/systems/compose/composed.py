@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import aclosing
 from pathlib import Path
+from types import MappingProxyType
 from typing import Any
+
+from msgspec.structs import replace
 
 from cluster.node_names import OWN
 from cluster.systems.compose.deployment import Container, Deployment
+from cluster.systems.compose.programs import likely_database, likely_protocol
 from cluster.systems.compose.settings import (
     AS_IN_TOML,
     LOGIN,
     check_settings,
     groups_of,
     is_reached,
+    python_client,
     settings_of,
+    stores_among,
 )
 from cluster.systems.described import PROTOCOLS, DescribedService, ServiceDescription, fields_of
 from cluster.systems.system import Node, Service, System
@@ -25,6 +31,8 @@ _LOGIN_VARIABLES = {
     "redis": {"password": "REDIS_PASSWORD"},
 }
 """By which variables the usual images of a protocol are told whom to let in."""
+
+_Clients = Mapping[str, Callable[[Node], Any]]
 
 
 class ComposedService(DescribedService):
@@ -72,19 +80,31 @@ def _login(container: Container, protocol: str) -> dict[str, str]:
     return {key: value for key, value in found.items() if value}
 
 
-def composed(deployment: Deployment, path: Path, base: type[System] = System) -> type[System]:
+def composed(
+    deployment: Deployment,
+    path: Path,
+    base: type[System] = System,
+    *,
+    clients: _Clients = MappingProxyType({}),
+    as_stack: bool = True,
+) -> type[System]:
     """Return the system of the compose file at `path`. Raises ValueError.
 
     `base` is the class that names the file; what it defines holds for the system's own nodes.
+    `clients` has the class in each Python file that a service names. Runs under earlier rules are
+    not read `as_stack`: they have one store, groups by image, and no declared ports.
     """
     check_settings(deployment)
-    groups = groups_of(deployment.containers)
-    fields = {name: _fields(deployment, nodes, path) for name, nodes in groups.items()}
+    if not as_stack:
+        containers = {name: replace(one, ports=()) for name, one in deployment.containers.items()}
+        deployment = replace(deployment, containers=containers)
+    groups = groups_of(deployment.containers, by_program=as_stack)
+    fields = {name: _fields(deployment, nodes, path, clients) for name, nodes in groups.items()}
     own = fields.pop(OWN)
     services = {name: type("Composed", (ComposedService,), one) for name, one in fields.items()}
     if base.client is System.client and "client" not in own:
         if not deployment.templates and not any("client" in one for one in fields.values()):
-            raise ValueError(_how_to_reach(groups[OWN][0], deployment))
+            raise ValueError(_how_to_reach(deployment.containers, groups))
         own["client"] = Service.client
     is_usual = path.stem in ("compose", "docker-compose")
     name = (path.parent.name if is_usual else path.stem) if base is System else base.__name__
@@ -97,6 +117,9 @@ def composed(deployment: Deployment, path: Path, base: type[System] = System) ->
     own = {key: value for key, value in own.items() if key not in defined}
     own |= {"services": services, "nodes": len(groups[OWN]), "__module__": base.__module__}
     own |= {"node_groups": groups, "nodes_without_clients": _without_clients(deployment, groups)}
+    if as_stack:
+        asked = groups[OWN] if "client" in defined else ()
+        own["node_stores"] = _stores(deployment, groups, asked)
     own["maintenance"] = own.get("maintenance", base.maintenance)
     bases = (_ComposedSystem,) if base is System else (base, _ComposedSystem)
     return type(base.__name__, bases, own)
@@ -107,6 +130,21 @@ class _ComposedSystem(ComposedService, System):
 
     node_groups: Mapping[str, Sequence[str]]
     nodes_without_clients: Sequence[str]
+    node_stores: Mapping[str, Sequence[str]] = {}
+
+
+def _stores(
+    deployment: Deployment, groups: Mapping[str, Sequence[str]], asked: Sequence[str]
+) -> dict[str, tuple[str, ...]]:
+    """Return the nodes of each store. A class in Python has the client of those `asked`."""
+    without_clients = _without_clients(deployment, groups)
+    reached = {}
+    for nodes in groups.values():
+        members = {node: deployment.containers[node] for node in nodes}
+        for node, one in members.items():
+            if (is_reached(one) or node in asked) and node not in without_clients:
+                reached[node] = replace(one, settings=settings_of(members))
+    return stores_among(reached)
 
 
 def _without_clients(deployment: Deployment, groups: Mapping[str, Sequence[str]]) -> list[str]:
@@ -116,15 +154,29 @@ def _without_clients(deployment: Deployment, groups: Mapping[str, Sequence[str]]
     return [node for nodes in served for node in nodes if node not in reached]
 
 
-def _fields(deployment: Deployment, nodes: Sequence[str], path: Path) -> dict[str, Any]:
+def _fields(
+    deployment: Deployment, nodes: Sequence[str], path: Path, clients: _Clients
+) -> dict[str, Any]:
     members = {name: deployment.containers[name] for name in nodes}
     settings = {"log_errors": deployment.settings.get("log_errors"), **settings_of(members)}
+    ports = members[nodes[0]].ports
+    if file := python_client(settings):
+        del settings["client"]
+        if "port" not in settings and len(ports) != 1:
+            raise ValueError(
+                f"service {nodes[0]}: x-reprise: give the port that {file} connects to"
+            )
+        settings["port"] = settings.get("port") or ports[0]
     try:
         if settings.get("protocol") == "maelstrom":
             raise ValueError("protocol: maelstrom is not spoken over a port")  # noqa: TRY301 - named below
         fields = fields_of(_description(settings, members[nodes[0]].command), path.parent)
     except ValueError as error:
         raise ValueError(f"service {nodes[0]}: x-reprise: {error}") from None
+    if file:
+        fields["client"] = lambda _service, node: clients[file](node)
+    stated = deployment.settings.get("promises", {}) | settings.get("promises", {})
+    fields["promises"] = {**fields.get("promises", {}), **stated}
     return fields | {"deployment": deployment, "nodes": len(nodes)}
 
 
@@ -133,14 +185,20 @@ def _description(settings: Mapping[str, Any], command: Sequence[str]) -> Service
     return ServiceDescription(command=[*command], **given)
 
 
-def _how_to_reach(node: str, deployment: Deployment) -> str:
-    container = deployment.containers[node]
-    words = " ".join([node, container.image, *container.command])
-    known = [name for name in PROTOCOLS if name != "maelstrom"]
-    likely = next((name for name in known if name.removesuffix("ql") in words), "")
-    own_client = 'x-reprise: {port: 7000, client: ["{here}/client.py", "{address}", "{port}"]}'
-    line = f"x-reprise: {{protocol: {likely}}}" if likely else own_client
+def _how_to_reach(containers: Mapping[str, Container], groups: Mapping[str, Sequence[str]]) -> str:
+    """Return the line that a file lacks: for its database, or else for a service with a port."""
+    if node := likely_database(containers):
+        line = f"x-reprise: {{protocol: {likely_protocol(containers[node])}}}"
+    else:
+        node = next(
+            (one for one in (*groups[OWN], *containers) if containers[one].ports), groups[OWN][0]
+        )
+        port = min(containers[node].ports, default=7000)
+        line = f"x-reprise: {{client: ./client.py, port: {port}}}"
+    group = next(nodes for nodes in groups.values() if node in nodes)
+    services = ", ".join(dict.fromkeys(containers[one].service for one in group))
+    known = ", ".join(name for name in PROTOCOLS if name != "maelstrom")
     return (
-        f"no service says how clients reach it; add to {node} the line `{line}` "
-        f"(protocols: {', '.join(known)}; see docs/compose.md)"
+        f"no service says how clients reach it; add to {services} the line `{line}` "
+        f"(protocols: {known}; see docs/compose.md)"
     )

@@ -61,6 +61,10 @@ class Container(msgspec.Struct, frozen=True, kw_only=True):
     read_only: bool = False
     stop_signal: int = 15
     health: Health | None = None
+    service: str = ""
+    """The name of its service in the file."""
+    ports: tuple[int, ...] = ()
+    """The TCP ports that the file or the image declares."""
     depends_on: dict[str, Condition] = {}
     restarts: bool = False
     """Whether it has a policy for restarts."""

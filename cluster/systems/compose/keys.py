@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from cluster.systems.compose.left_out import how_to_leave_out
+
 Keys = Mapping[str, Any]
 
 _HONOURED = {
@@ -17,7 +19,7 @@ _HONOURED = {
 }
 _HONOURED_BELOW = {
     "build": {"context", "dockerfile", "dockerfile_inline", "args", "target", "network"},
-    "deploy": {"replicas"},
+    "deploy": {"replicas", "restart_policy"},
 }
 _REACHES_THE_HOST = (
     *("privileged", "devices", "device_cgroup_rules", "gpus", "use_api_socket"),
@@ -37,7 +39,7 @@ def refuse_what_cannot_run(project: Keys) -> None:
     """
     for name, service in project["services"].items():
         for problem in _problems(service, project):
-            raise ValueError(f"service {name}: {problem}")
+            raise ValueError(f"service {name}: {problem}; {how_to_leave_out(name)}")
 
 
 def _problems(service: Keys, project: Keys) -> Iterator[str]:

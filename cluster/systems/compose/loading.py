@@ -17,6 +17,7 @@ import msgspec
 
 from cluster.systems.compose.deployment import Deployment
 from cluster.systems.compose.engine import NoDocker, images_of, resolved
+from cluster.systems.compose.left_out import left_out, without_left_out
 from cluster.systems.compose.privacy import sorted_out
 from cluster.systems.compose.reader import check, deployment_of
 from cluster.systems.compose.surroundings import Surroundings
@@ -68,23 +69,26 @@ def _deployment(path: Path, text: str, inputs: str) -> Deployment:
     is_known = last.inputs == inputs and not _READS_OTHER_FILES.search(text)
     around = Surroundings(path)
     with _masking_errors(around, {"services": {}}):
-        project = last.project if is_known else {**resolved(path)}
+        whole = last.project if is_known else {**resolved(path)}
+    project = without_left_out(whole)
     with _masking_errors(around, project):
         check(project)
         try:
             images = images_of(project)
         except NoDocker:
-            if _image_keys(project) != _image_keys(last.project):
+            if _image_keys(project) != _image_keys(without_left_out(last.project)):
                 raise
             images, notes = last.images, [_WITHOUT_DOCKER]
         found = deployment_of(project, images)
-    _remember(file, _Answers(inputs, project, images))
+    _remember(file, _Answers(inputs, whole, images))
+    if gone := left_out(whole):
+        notes.append(f"left out: {', '.join(gone)}")
     for override in sorted({*path.parent.glob("*.override.y*ml")} - {path}):
         notes.append(f"{override.name} is not read; merge the files with `docker compose config`")
     missing = sorted({one for one in found.host_paths() if not Path(one).exists()})
     notes += [f"{one} does not exist, so an empty folder is mounted" for one in missing]
     files, private_files = used_files(around, project, found.host_paths())
-    taken, secrets = sorted_out(around, project, found.containers)
+    taken, secrets = sorted_out(around, whole, found.containers)
     return msgspec.structs.replace(
         found,
         notes=(*found.notes, *notes),

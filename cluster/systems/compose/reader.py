@@ -23,6 +23,7 @@ from cluster.systems.compose.keys import (
     passed_over,
     refuse_what_cannot_run,
 )
+from cluster.systems.compose.left_out import how_to_leave_out
 
 SETTINGS = "x-reprise"
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -41,7 +42,7 @@ def check(project: Keys) -> None:
         try:
             _mounts(service, {}, project)
         except ValueError as error:
-            raise ValueError(f"service {name}: {error}") from None
+            raise ValueError(f"service {name}: {error}; {how_to_leave_out(name)}") from None
 
 
 def deployment_of(project: Keys, images: Mapping[str, Keys]) -> Deployment:
@@ -55,7 +56,7 @@ def deployment_of(project: Keys, images: Mapping[str, Keys]) -> Deployment:
             try:
                 containers[node] = _container(node, name, images[name], project)
             except ValueError as error:
-                raise ValueError(f"service {name}: {error}") from None
+                raise ValueError(f"service {name}: {error}; {how_to_leave_out(name)}") from None
     return Deployment(
         containers=_with_shared_mounts(containers),
         settings=_settings(project),
@@ -119,15 +120,33 @@ def _container(node: str, name: str, image: Keys, project: Keys) -> Container:
         read_only=bool(service.get("read_only")),
         stop_signal=_signal(str(service.get("stop_signal") or usual.get("StopSignal") or "TERM")),
         health=health,
+        service=name,
+        ports=_ports(service, usual),
         depends_on={
             other: condition
             for its_service, condition in _dependencies(service).items()
             for other in _nodes_of(its_service, project)
         },
-        restarts=service.get("restart", "no") not in ("no", False),
+        restarts=_restarts(service),
         is_job="service_completed_successfully" in awaited or settings.get("job") is True,
         settings=settings,
     )
+
+
+def _restarts(service: Keys) -> bool:
+    if (policy := service.get("deploy", {}).get("restart_policy")) is not None:
+        return bool(policy.get("condition") != "none")
+    return service.get("restart", "no") not in ("no", False)
+
+
+def _ports(service: Keys, usual: Keys) -> tuple[int, ...]:
+    """Return the declared TCP ports inside the container; of a range, the first."""
+    declared = [*service.get("expose", ()), *(usual.get("ExposedPorts") or ())]
+    for one in service.get("ports", ()):
+        is_long = isinstance(one, Mapping)
+        declared.append(f"{one['target']}/{one.get('protocol') or 'tcp'}" if is_long else one)
+    found = (re.fullmatch(r"(?:.*:)?(\d+)(?:-\d+)?(?:/tcp)?", str(one)) for one in declared)
+    return tuple(sorted({int(one[1]) for one in found if one}))
 
 
 def _command(service: Keys, usual: Keys) -> tuple[str, ...]:

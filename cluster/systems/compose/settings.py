@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from collections.abc import Collection, Mapping
 from typing import Any
 
 from cluster.node_names import OWN
 from cluster.systems.attributes import TAKEN, check_values
 from cluster.systems.compose.deployment import Container, Deployment
+from cluster.systems.compose.left_out import LEAVE_OUT
+from cluster.systems.compose.programs import program_of
 
 LOGIN = ("user", "password", "database")
 KEEP_VARIABLES = "keep_variables"
@@ -18,7 +21,10 @@ AS_IN_TOML = (
     *("faults", "may_exit", "log_errors", "assertions"),
 )
 """The keys of a service that mean the same as in a system's TOML file."""
-_OF_SERVICES = {"group": str, "job": bool, "spare": bool, **dict.fromkeys(LOGIN, str)}
+_OF_SERVICES = {
+    **dict.fromkeys(("group", "store", *LOGIN), str),
+    **dict.fromkeys(("job", "spare", LEAVE_OUT), bool),
+}
 """Its other keys, with their types."""
 _TYPES = {str: "text, in quotes", bool: "true or false", list: "a list of names"}
 _AT_THE_TOP = (
@@ -33,7 +39,10 @@ def check_settings(deployment: Deployment) -> None:
     _check("x-reprise at the top", deployment.settings, _AT_THE_TOP, {KEEP_VARIABLES: list})
     for name, container in deployment.containers.items():
         where = f"service {name}: x-reprise"
-        _check(where, container.settings, AS_IN_TOML, _OF_SERVICES)
+        types = _OF_SERVICES | ({"client": str} if python_client(container.settings) else {})
+        _check(where, container.settings, (*AS_IN_TOML, "promises"), types)
+        if not re.fullmatch(r"[\w-]*", container.settings.get("store", "")):
+            raise ValueError(f"{where}: store may have only letters, digits, _ and -")
         if {"protocol", "client"} <= container.settings.keys():
             raise ValueError(f"{where}: it may have a protocol or a client, but not both")
         for key in filter(container.settings.get, LOGIN):
@@ -60,6 +69,12 @@ def _check(
         raise ValueError(f"{where}: {error}") from None
 
 
+def python_client(settings: Mapping[str, Any]) -> str:
+    """Return the Python file that a service names as its client; ``""`` if it names none."""
+    client = settings.get("client")
+    return client if isinstance(client, str) and client.endswith(".py") else ""
+
+
 def is_reached(container: Container) -> bool:
     """Return whether the file says how clients reach a node."""
     return bool(container.settings.get("protocol") or container.settings.get("client"))
@@ -71,18 +86,26 @@ def is_spared(container: Container) -> bool:
     return container.is_job or settings.get("spare", False) or settings.get("faults") == []
 
 
-def groups_of(containers: Mapping[str, Container]) -> dict[str, tuple[str, ...]]:
-    """Return the nodes of each service. The first is `OWN`: the largest that clients reach."""
+def groups_of(
+    containers: Mapping[str, Container], *, by_program: bool = True
+) -> dict[str, tuple[str, ...]]:
+    """Return the nodes of each service. The first is `OWN`: the largest that clients reach,
+    and one with the user's own client before a database.
+    """
     alike: dict[object, list[str]] = {}
     for name, one in containers.items():
-        usual = (one.image_id, json.dumps(one.settings, sort_keys=True), one.is_job)
+        # A protocol tells the program better than a command, which differs for a replica.
+        program = program_of(one) if by_program and "protocol" not in one.settings else ()
+        usual = (one.image_id, program, json.dumps(one.settings, sort_keys=True), one.is_job)
         alike.setdefault(one.settings.get("group") or usual, []).append(name)
 
     def rank(key: object) -> tuple[int, ...]:
         members = [containers[name] for name in alike[key]]
         has_port = any("port" in one.settings for one in members)
         is_hit = not any(map(is_spared, members))
-        return key == OWN, is_hit, any(map(is_reached, members)), has_port, len(members)
+        is_application = by_program and any("client" in one.settings for one in members)
+        has_clients = any(map(is_reached, members))
+        return key == OWN, is_hit, is_application, has_clients, has_port, len(members)
 
     groups = {OWN: tuple(alike.pop(max(alike, key=rank)))}
     for key, nodes in alike.items():
@@ -92,6 +115,24 @@ def groups_of(containers: Mapping[str, Container]) -> dict[str, tuple[str, ...]]
             name += "-nodes"
         groups[name] = tuple(nodes)
     return groups
+
+
+def stores_among(reached: Mapping[str, Container]) -> dict[str, tuple[str, ...]]:
+    """Return the nodes of each *store*: those that hold or serve the same data.
+
+    Unless the file names it, a store is called after its protocol, or after the first service with
+    its client.
+    """
+    stores: dict[str, tuple[str, ...]] = {}
+    by_client: dict[str, str] = {}
+    for node, one in reached.items():
+        name = (
+            one.settings.get("store")
+            or one.settings.get("protocol")
+            or by_client.setdefault(json.dumps(one.settings.get("client")), one.service)
+        )
+        stores[name] = (*stores.get(name, ()), node)
+    return stores
 
 
 def settings_of(members: Mapping[str, Container]) -> dict[str, Any]:

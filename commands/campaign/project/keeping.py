@@ -14,6 +14,7 @@ import msgspec
 
 from cluster.systems.compose.deployment import Deployment
 from cluster.systems.compose.record import record_of
+from cluster.systems.compose.settings import python_client
 from commands.campaign.project.extensions import extension_files
 from commands.campaign.project.files import hash_of, is_readable
 from commands.campaign.project.modes import restore_modes
@@ -76,6 +77,10 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
         found.add(file)
     for command in (*used.commands, options):
         found.add_command(command)
+    if deployment := used.deployment:
+        for container in deployment.containers.values():
+            if client := python_client(container.settings):
+                found.add(_resolved(str(Path(deployment.files[0]).parent / client)))
     found.follow()
     # These are not followed: a container cannot reach a file that it was not given.
     for name in used.deployment.files if used.deployment else ():

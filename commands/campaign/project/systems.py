@@ -22,6 +22,7 @@ from cluster.systems.attributes import check_attributes
 from cluster.systems.catalogue import GROUP, SHIPPED, registered_systems
 from cluster.systems.compose.composed import composed
 from cluster.systems.compose.loading import load_deployment
+from cluster.systems.compose.settings import python_client
 from cluster.systems.dependency import Dependency
 from cluster.systems.described import Description, described
 from cluster.systems.missing_library import with_remedy
@@ -32,7 +33,7 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.command_files import with_test_commands
 from commands.campaign.extras import require_client
 from harness.errors import UserMistake, allowed_names
-from harness.scenario import REFERENCE
+from harness.scenario import NEWEST_RULES, REFERENCE, STACK_RULES, WORKLOAD_RULES, Scenario
 from harness.text_files import read_bytes
 from harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
 from harness.user_files import load_module, missing_file, words_of
@@ -86,16 +87,25 @@ def is_python_file(name: str) -> bool:
     return is_file(name) and not name.lower().endswith((".toml", *_YAML))
 
 
-def load_system(name: str, instead: str = "name another system") -> type[System]:
+def load_system_of(scenario: Scenario) -> type[System]:
+    """Return the class of a scenario's system, under its rules. Raises UserMistake."""
+    rules = scenario.options.get(WORKLOAD_RULES, NEWEST_RULES)  # its type is checked later
+    return load_system(scenario.system, as_stack=rules not in range(STACK_RULES))
+
+
+def load_system(
+    name: str, instead: str = "name another system", *, as_stack: bool = True
+) -> type[System]:
     """Return the class of the system with this name or in this file. Raises UserMistake; for the
-    reference cluster, which has no such class, with what to do `instead`.
+    reference cluster, which has no such class, with what to do `instead`. See `composed` for
+    `as_stack`.
     """
     if name == REFERENCE:
         raise UserMistake(instead)
-    kind = _found(name)
+    kind = _found(name, as_stack=as_stack)
     if _names_compose_file(kind):
         file = Path(name if is_file(name) else inspect.getfile(kind))
-        kind = _in_compose_file(file.parent / kind.compose, kind)
+        kind = _in_compose_file(file.parent / kind.compose, kind, as_stack=as_stack)
     name_services(named_groups(kind))
     return kind
 
@@ -106,12 +116,12 @@ def _names_compose_file(kind: type[System]) -> bool:
     return isinstance(named, str | Path) and bool(named)
 
 
-def _found(name: str) -> type[System]:
+def _found(name: str, *, as_stack: bool) -> type[System]:
     if is_file(name):
         path = Path(name)
         if not os.path.isfile(path):  # noqa: PTH113 - also for a name that is too long
             raise missing_file(name, Path())
-        return _in_file(path)
+        return _in_file(path, as_stack=as_stack)
     # To look for the systems of other packages reads the metadata of all that are installed.
     registered = {one.name: one for one in SHIPPED if one.name == name} or registered_systems()
     if name not in registered:
@@ -194,7 +204,7 @@ def name_of(kind: type[System]) -> str:
     return kind.name or kind.__name__.lower()
 
 
-def _in_file(path: Path) -> type[System]:
+def _in_file(path: Path, *, as_stack: bool) -> type[System]:
     """Return the system in a file; if its name does not tell the language, its content does."""
     suffix = path.suffix.lower()
     try:
@@ -206,18 +216,27 @@ def _in_file(path: Path) -> type[System]:
     ):
         return _checked(_in_module(load_module(path), str(path)), str(path))
     if b"[system]" not in content and (suffix in _YAML or _COMPOSE.search(content)):
-        return _in_compose_file(path)
+        return _in_compose_file(path, as_stack=as_stack)
     return _in_toml(path)
 
 
-def _in_compose_file(path: Path, base: type[System] = System) -> type[System]:
+def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool) -> type[System]:
     try:
         deployment = with_test_commands(load_deployment(path.absolute()))
-        return composed(deployment, path.absolute(), base)
+        files = {python_client(one.settings) for one in deployment.containers.values()} - {""}
+        clients = {file: _client_in(path.absolute().parent / file) for file in sorted(files)}
+        return composed(deployment, path.absolute(), base, clients=clients, as_stack=as_stack)
     except OSError as error:
         raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
     except (ValueError, WorldFailed) as error:
         raise UserMistake(f"{path}: {error}") from None
+
+
+def _client_in(file: Path) -> type:
+    client = getattr(load_module(file), "Client", None)
+    if not inspect.isclass(client):
+        raise UserMistake(f"{file} needs a class Client, which is called with a node")
+    return client
 
 
 def _in_module(module: ModuleType, name: str) -> type[System]:

@@ -9,7 +9,7 @@ from cluster.systems.compose.deployment import deployment_in, secrets_of
 from cluster.systems.services import own_nodes
 from cluster.worlds.masked_folder import mask_abandoned
 from commands.campaign.project.keeping import Used
-from commands.campaign.project.systems import is_file, load_system, name_of
+from commands.campaign.project.systems import is_file, load_system_of, name_of
 from commands.campaign.run.cutting_off import cut_words
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.shared_plan import node_names
@@ -32,7 +32,7 @@ def store_unfinished(
     """
     what = cut_words("; ".join(filter(None, [times, _waiting_for(folder)])), is_first=is_first)
     is_named = is_file(scenario.system) or scenario.system in registered_systems()
-    kind = load_system(scenario.system) if is_named else None
+    kind = load_system_of(scenario) if is_named else None
     mask_abandoned(folder.path, secrets_of(kind))
     system = name_of(kind) if kind else ""
     nodes = own_nodes(kind, scenario.nodes) if kind else node_names(scenario.nodes)

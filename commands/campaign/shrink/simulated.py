@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from commands.campaign.project.systems import load_system
+from commands.campaign.project.systems import load_system_of
 from commands.campaign.run.cutting_off import give_up_at
 from commands.campaign.run.executor import Threads
 from commands.campaign.run.outcome import Finished
@@ -164,7 +164,7 @@ def shrink_simulated(
 
 def _reduce(failure: Failure, starts: list[Scenario], candidates: _Candidates) -> None:
     """Try ever smaller versions of `failure`. Raises CannotShrink if not even its run fails."""
-    kind = load_system(failure.scenario.system)
+    kind = load_system_of(failure.scenario)
     sizes = [*kind.sizes, kind.nodes]
     history = failure.run.read_history().operations
     first_clue = clue_of(failure.cause, failure.run.read_results(), history)

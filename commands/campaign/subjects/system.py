@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from cluster.systems.placeholders import NAMES
 from cluster.worlds.ssh.addresses import SshAccess
-from commands.campaign.project.systems import absolute_paths, load_system
+from commands.campaign.project.systems import absolute_paths, load_system, load_system_of
 from commands.campaign.repeating.system import SystemRepeating
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say, prepare_images
@@ -83,7 +83,7 @@ class SystemUnderTest(Subject):
         return world == "local"
 
     def needs(self, scenario: Scenario, say: Say) -> Needs:
-        system = system_with_options(load_system(scenario.system), scenario)
+        system = system_with_options(load_system_of(scenario), scenario)
         for name in unknown_placeholders(system, scenario)[:_WARNINGS_MAX]:
             say(
                 f"{scenario.system}: {{{name}}} is no placeholder, "

@@ -8,7 +8,7 @@ from collections.abc import Set as AbstractSet
 from typing import Any
 
 from cluster.systems.system import System
-from commands.campaign.project.systems import load_system, with_options
+from commands.campaign.project.systems import load_system_of, with_options
 from commands.campaign.run.outcome import Finished
 from commands.campaign.seeds.seed_plan import Place, plan_seed
 from commands.campaign.subjects.searching import Searching
@@ -61,7 +61,7 @@ class SystemSearching(Searching):
         return {"happened": happened, "never": [*soon, *others], "never_yet": soon}
 
     def system(self, scenario: Scenario) -> System:
-        kind = load_system(scenario.system)
+        kind = load_system_of(scenario)
         own = {name: value for name, value in scenario.options.items() if name in kind.options}
         system = with_options(kind, own)
         set_versions(system, scenario)

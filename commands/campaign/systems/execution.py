@@ -33,7 +33,12 @@ from commands.campaign.project.copies import name_of_copy
 from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used
 from commands.campaign.project.libraries import program_hashes
-from commands.campaign.project.systems import changed_options, is_file, load_system, name_of
+from commands.campaign.project.systems import (
+    changed_options,
+    is_file,
+    load_system_of,
+    name_of,
+)
 from commands.campaign.run.cutting_off import for_safety
 from commands.campaign.run.outcome import Finished, judge_run
 from commands.campaign.run.places import make_hosts
@@ -79,7 +84,7 @@ def check_system(scenario: Scenario) -> None:
     """Raise UserMistake if the scenario cannot run as written, as far as that shows before
     a start.
     """
-    kind = load_system(scenario.system)
+    kind = load_system_of(scenario)
     if scenario.simulated:
         with world_errors():
             require_simulator()
@@ -163,7 +168,7 @@ def execute_system(
 
     `beside` begins with the load, and the nodes run until it has ended.
     """
-    system = system_with_options(load_system(scenario.system), scenario)
+    system = system_with_options(load_system_of(scenario), scenario)
     scenario = store_scenario(scenario, folder)
     plans: list[SystemPlan] = []
     world = partial(_world, scenario, system, folder.path, reach)

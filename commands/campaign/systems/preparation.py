@@ -18,7 +18,7 @@ from cluster.systems.system import System
 from cluster.worlds.lockstep.moved_folders import Move
 from cluster.worlds.lockstep.prepared import Archive
 from cluster.worlds.lockstep.server import Ending
-from commands.campaign.project.systems import load_system
+from commands.campaign.project.systems import load_system_of
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
 from harness.scenario import Scenario, dump_scenario
 
@@ -62,7 +62,7 @@ def preparation_of(
 
     A failed one keeps nothing, so the run itself meets the failure and reports it.
     """
-    kind = load_system(scenario.system)
+    kind = load_system_of(scenario)
     description = getattr(kind, "description", None)
     if kind.prepare is System.prepare or not getattr(description, "prepare", True):
         return None

@@ -32,7 +32,7 @@ from cluster.worlds.lockstep.server import serve
 from cluster.worlds.lockstep.world import SimulatedWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.project.extensions import add_project, installed_in, reload
-from commands.campaign.project.systems import load_system
+from commands.campaign.project.systems import load_system_of
 from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.observation import Observed, observe
@@ -85,7 +85,7 @@ def _observe(task: Task) -> Observed:
     reload(*task.files)
     use_only(task.deployment)
     scenario = task.scenario
-    system = system_with_options(load_system(scenario.system), scenario)
+    system = system_with_options(load_system_of(scenario), scenario)
     nodes = all_nodes(system, scenario.nodes)
     world = SimulatedWorld(
         system,

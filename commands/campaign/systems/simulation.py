@@ -40,7 +40,7 @@ from commands.campaign.project.extensions import project_folders, registered_fil
 from commands.campaign.project.files import hash_of
 from commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
 from commands.campaign.project.moves import as_now, folders_seen
-from commands.campaign.project.systems import absolute_paths, is_file, load_system
+from commands.campaign.project.systems import absolute_paths, is_file, load_system_of
 from commands.campaign.run.cutting_off import cut_time_s
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.process_note import client_crash
@@ -134,7 +134,7 @@ def _simulate(
     def ask(command: Sequence[str]) -> str:
         return versions.setdefault(" ".join(command), _version(tuple(command), os.getenv("PATH")))
 
-    system = system_with_options(load_system(scenario.system), scenario)
+    system = system_with_options(load_system_of(scenario), scenario)
     program_versions(system, ask)
     service_versions(system, lambda command, _service: ask(command))
     deployment = deployment_in(system)
@@ -238,7 +238,7 @@ def simulate_system(
     observed = _left_by(ending, folder) if ending.result is None else _observed(ending.result)
     if folder is not None:
         folder.begin()
-    system = system_with_options(load_system(scenario.system), scenario)
+    system = system_with_options(load_system_of(scenario), scenario)
     tape = Tape(scenario.seed, recorded)
     methods = observed.methods or all_methods(scenario.workload)
     plan = plan_system(scenario, tape, system, methods, observed.first_start_ns)

@@ -18,7 +18,7 @@ from cluster.systems.system import System
 from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.world import SystemWorld
 from commands.campaign.project.extensions import register_named
-from commands.campaign.project.systems import load_system, with_options
+from commands.campaign.project.systems import load_system_of, with_options
 from commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.places import make_hosts
@@ -62,7 +62,7 @@ def supported_workloads(scenario: Scenario, probe: Probe) -> list[str]:
 
     If only a real client can tell, the system is started once. Raises RunFailed and ProbeTooSlow.
     """
-    kind = load_system(scenario.system)
+    kind = load_system_of(scenario)
     own = {name: value for name, value in scenario.options.items() if name in kind.options}
     system = with_options(kind, own)
     named = register_named(kind, scenario.system)

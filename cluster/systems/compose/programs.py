@@ -1,0 +1,117 @@
+"""Tells which program a container runs, and whether that looks like a database. Pure."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+from cluster.systems.compose.deployment import Container
+from cluster.systems.described import PROTOCOLS
+
+_SHELLS: Final = frozenset({"sh", "ash", "bash", "dash"})
+_LAUNCHERS: Final = _SHELLS | {"exec", "env", "tini", "dumb-init", "python", "node", "java", "ruby"}
+"""The program is named after these and their options."""
+_SETTING: Final = re.compile(r".*[=$].*|.*:(//.*|\d+)|.*\.(conf|cfg|cnf|ini|json|toml|ya?ml)")
+
+_SERVERS: Final = {
+    "postgresql": "postgres postgresql postgis pgvector timescaledb patroni spilo",
+    "mariadb": "mariadb mariadbd",
+    "mysql": "mysql mysqld mariadb mariadbd",
+    "mongodb": "mongo mongod mongodb",
+    "redis": "redis valkey keydb dragonfly kvrocks",
+    "rabbitmq": "rabbitmq",
+    "nats": "nats",
+    "etcd": "etcd",
+    "zookeeper": "zookeeper zkserver",
+}
+"""Protocol -> words in the names of its servers. Where a stack has several, an earlier one is more
+likely to hold its data.
+"""
+_TOOLS: Final = frozenset(
+    {"admin", "backup", "cli", "commander", "exporter", "express", "insight", "ui", "meta"}
+    | {"haproxy", "pgbouncer", "proxy", "sentinel", "init", "setup", "migrate"}
+)
+"""Words in the names of programs that are named after the database which they use."""
+
+
+class _Signs(NamedTuple):
+    """Where a container shows a protocol, the most telling place first."""
+
+    in_program: bool
+    in_image: bool
+    in_ports: bool
+    in_name: bool
+
+
+def program_of(container: Container) -> tuple[str, ...]:
+    """Return the words of the command up to its first option, without what differs between the
+    members of a cluster: numbers, addresses and files with settings.
+    """
+    words, found = _without_shell(container.command), []
+    is_launching = False
+    for word in words:
+        name = re.sub(r"\d[\d.]*", "", posixpath.basename(word))
+        if word == "--" or name in _LAUNCHERS:
+            is_launching = True
+        elif word.startswith("-"):
+            if not is_launching:
+                break
+        elif not _SETTING.fullmatch(word):
+            is_launching = False
+            found.append(name)
+    # Redis and its Sentinel are one file.
+    return (*found, "sentinel") if "--sentinel" in words else tuple(found)
+
+
+def _without_shell(command: Sequence[str]) -> Sequence[str]:
+    """Return `command` with the last command of a script in place of ``sh -c SCRIPT``."""
+    for at, (shell, flags) in enumerate(pairwise(command[:-1])):
+        if posixpath.basename(shell) in _SHELLS and re.fullmatch(r"-[a-z]*c[a-z]*", flags):
+            script = command[at + 2].replace("\\\n", " ").strip("; \n")
+            return [*command[:at], *re.split(r"&&|[;\n]", script)[-1].split()]
+    return command
+
+
+def likely_protocol(container: Container) -> str:
+    """Return the protocol of a container that looks like a database; otherwise ``""``."""
+    signs = _signs(container)
+    return max(signs, key=signs.__getitem__, default="")
+
+
+def likely_database(containers: Mapping[str, Container]) -> str:
+    """Return the node that most likely holds the data of a stack; ``""`` if none looks so."""
+
+    def rank(node: str) -> tuple[bool, int]:
+        protocol = likely_protocol(containers[node])
+        signs = _signs(containers[node])[protocol]
+        is_doubtful = not (signs.in_program or signs.in_image or (signs.in_ports and signs.in_name))
+        return is_doubtful, [*_SERVERS].index(protocol)
+
+    databases = [node for node, one in containers.items() if likely_protocol(one)]
+    return min(databases, key=rank, default="")
+
+
+def _signs(container: Container) -> dict[str, _Signs]:
+    program = _words(" ".join(program_of(container)))
+    image = _words(re.split("[:@]", posixpath.basename(container.image))[0])
+    name = _words(container.service)
+    # An entrypoint may well be called init.
+    if container.is_job or _TOOLS & (image | name | (program - {"init", "setup"})):
+        return {}
+    found = {}
+    for protocol in filter(PROTOCOLS.__contains__, _SERVERS):
+        servers = {*_SERVERS[protocol].split()}
+        found[protocol] = _Signs(
+            in_program=bool(servers & program),
+            in_image=bool(servers & image),
+            in_ports=PROTOCOLS[protocol][0] in container.ports,
+            in_name=bool(servers & name),
+        )
+    return {protocol: signs for protocol, signs in found.items() if any(signs)}
+
+
+def _words(text: str) -> set[str]:
+    return {*re.findall("[a-z]+", text.lower())}
