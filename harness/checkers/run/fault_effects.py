@@ -33,11 +33,12 @@ def idle_cuts(run: Run) -> list[Fault]:
     """Return the cuts that separated no nodes, or only nodes which never talk."""
     peers = {node: one.peers for node, one in effects_of(run).items() if one.peers is not None}
 
-    def talk(first: str, second: str) -> bool:
+    def talk(link: str) -> bool:
+        first, _, second = link.partition(">")
         return second in peers.get(first, [second]) or first in peers.get(second, [first])
 
     cuts = [one for one in run.trace if isinstance(one, Fault) and one.action == "cut"]
-    return [one for one in cuts if not any(talk(*link.split(">")) for link in one.target.split())]
+    return [one for one in cuts if not any(map(talk, one.target.split()))]
 
 
 def without_effect(run: Run) -> Counter[str]:

@@ -194,7 +194,7 @@ def searched(folder, subject, runs, *, jobs=2, interrupt_s=inf, **options) -> Sc
         finally:
             signal.signal(signal.SIGTERM, before)
         with redirect_stdout(StringIO()) as output:
-            request = SimpleNamespace(json=True, quiet=False, verbose=False)
+            request = SimpleNamespace(json=True, quiet=False, verbose=False, accept=None)
             script.code = command._conclude(found, request)
     script.text, _, data = output.getvalue().rstrip().rpartition("\n")
     script.summary = job.Summary.of(json.loads(data))

@@ -77,6 +77,7 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
         "systems",
         "telling_line.py",
         "user_cache.py",
+        "weakness.py",
         "worlds",
     }
     assert packed <= parts
