@@ -149,13 +149,17 @@ def _lines(result: Bisection) -> list[str]:
             f"  {percent} % sure, if it showed as often in older commits as in the bad one"
         )
     elif candidates:
-        lines.append("  no commit was shown to be good, so it may also be older")
+        lines.append(
+            "  not sure: earlier commits were not tested with all its faults, so it may be older"
+        )
     return lines
 
 
 def _reason(tested: TestedCommit) -> str:
     runs = tested.runs
     parts = [f"shown by {runs.hits} of {runs.total} runs"] if runs.total else []
+    if runs.with_fewer_faults:
+        parts.append(f"{runs.with_fewer_faults} missed a fault or crash point")
     if runs.masked:
         parts.append(f"{runs.masked} failed for another cause")
     if runs.unknown:

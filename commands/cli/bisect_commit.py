@@ -26,7 +26,7 @@ from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.bisect.clone import Clone, own_environment
 from commands.campaign.bisect.rules import Runs, TestedCommit, is_rate_measured, mark_of
 from commands.campaign.project.copies import copy_in
-from commands.campaign.repeating.exact_repeats import likeliest_to_fail
+from commands.campaign.repeating.exact_repeats import facts_of_reproducer, likeliest_to_fail
 from commands.campaign.repeating.interface import Job
 from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.shrink.further_seeds import Outcome, further_seeds, outcome_of
@@ -157,7 +157,8 @@ def run_commit(request_file: str) -> None:
         with closing(_outcomes(request, file.parent)) as outcomes:
             for outcome in outcomes:
                 runs.hits += outcome == "alike"
-                runs.clean += outcome == "valid"
+                runs.clean += outcome in ("valid", "fewer faults")
+                runs.with_fewer_faults += outcome == "fewer faults"
                 runs.masked += outcome == "otherwise"
                 runs.unknown += outcome == "unknown"
                 needed = request.clean_needed
@@ -186,12 +187,19 @@ def _outcomes(request: Request, folder: Path) -> Generator[Outcome]:
         prepare=partial(prepare_worlds, reach=request.reach),
     )
     scenario = likeliest_to_fail(job, request.cause)
+    facts = facts_of_reproducer(run, request.cause)
     job.prepare(scenario)
     # The run's own seed was chosen because it fails, so it would make the rate look too high.
     seeds = range(scenario.seed + 1, scenario.seed + _SEEDS_MAX)
     if scenario.simulated:
         found = further_seeds(
-            scenario, request.cause, seeds=seeds, jobs=request.jobs, end_s=math.inf, is_strict=True
+            scenario,
+            request.cause,
+            seeds=seeds,
+            jobs=request.jobs,
+            end_s=math.inf,
+            facts=facts,
+            is_strict=True,
         )
         with closing(found):
             yield from (outcome for _, outcome in found)
@@ -202,4 +210,4 @@ def _outcomes(request: Request, folder: Path) -> Generator[Outcome]:
     with closing(Repeater(failure, folder)) as repeater:
         for seed in seeds:
             finished = repeater.run(msgspec.structs.replace(scenario, seed=seed)).finished
-            yield outcome_of(finished, request.cause)
+            yield outcome_of(finished, request.cause, facts)

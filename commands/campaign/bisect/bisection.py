@@ -41,11 +41,9 @@ def bisect(clone: Clone, good: str, bad: str, test: TestCommit) -> Bisection:
         return result
     candidates = clone.candidates()
     # If the oldest commit could not be tested, only the user's word says that it is good.
-    is_doubtful = not any(one.mark == "good" for one in result.tested)
-    if is_doubtful:
+    if not any(one.mark == "good" for one in result.tested):
         candidates.append(good)
-    else:
-        result.confidence = confidence_in(result.tested, result.tested[0].runs.rate)
+    result.confidence = confidence_in(result.tested, result.tested[0].runs.rate)
     result.candidates = {commit: clone.subject(commit) for commit in candidates}
     if result.end == "found" and len(candidates) > 1:
         result.end = "skipped"

@@ -30,6 +30,8 @@ class Runs(msgspec.Struct, kw_only=True):
 
     hits: int = 0
     clean: int = 0
+    with_fewer_faults: int = 0
+    """The clean runs that lacked a fault or a crash point of the failure."""
     masked: int = 0
     """They failed for another cause, which may hide the one that is looked for."""
     unknown: int = 0
@@ -78,11 +80,14 @@ def mark_of(runs: Runs, clean_needed: int) -> Mark | None:
     return "skip" if runs.error or runs.masked + runs.unknown >= wasted_max else None
 
 
-def confidence_in(tested: Sequence[TestedCommit], rate: FailureRate) -> float:
-    """Return a lower bound for the chance that no commit with the cause was taken for good."""
-    doubts = [
-        chance_of_missing(rate.failed, rate.runs, one.runs.clean)
-        for one in tested
-        if one.mark == "good"
-    ]
+def confidence_in(tested: Sequence[TestedCommit], rate: FailureRate) -> float | None:
+    """Return a lower bound for the chance that no commit with the cause was taken for good.
+
+    There is none if a good commit never reached the crash point. Its code may lack the step that
+    has the bug, or only have another name for the file.
+    """
+    good = [one.runs for one in tested if one.mark == "good"]
+    if not good or any(runs.with_fewer_faults == runs.clean for runs in good):
+        return None
+    doubts = [chance_of_missing(rate.failed, rate.runs, runs.clean) for runs in good]
     return max(0.0, 1 - sum(doubts))

@@ -21,11 +21,10 @@ from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.run_record import COUNTED, NOT_STARTED, RunRecord
 from commands.campaign.search.runner import Order, Runner
-from commands.campaign.search.verdict import fact_total
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare
 from harness.checkers.invariant_names import named_cause
-from harness.checkers.run.crash_facts import struck_kinds
+from harness.checkers.run.crash_facts import has_struck_alike
 from harness.errors import HarnessError, RunFailed, UserMistake
 from harness.records.failure_cause import causes_of, fails_for
 from harness.records.night_causes import KnownCause, needed_of_reproducer
@@ -58,21 +57,6 @@ def needs_more_runs(cause: KnownCause, tonight: Sample, *, is_seen: bool) -> boo
     if is_seen:
         return not has_rate(before.hits + tonight.hits, before.runs + tonight.runs)
     return before.clean + tonight.clean < needed_of_reproducer(cause)
-
-
-def has_struck_alike(facts: Mapping[str, Any], failed: Mapping[str, Any]) -> bool:
-    """Return whether a run with these `facts` had the exact faults of the run that has `failed`.
-
-    A run also passes if the program never reaches an armed crash point, for example because a file
-    has another name now. That says nothing about the bug.
-    """
-
-    def crash_points(of: Mapping[str, Any]) -> int:
-        return fact_total(of.get("disk_crashes")) + fact_total(of.get("crash_points_hit"))
-
-    return struck_kinds(facts) >= struck_kinds(failed) and crash_points(facts) >= crash_points(
-        failed
-    )
 
 
 def for_today(

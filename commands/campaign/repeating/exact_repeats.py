@@ -147,7 +147,8 @@ def _try_further_seeds(
     # which makes the run's own seed worth another try.
     first = scenario.seed + 1 if scenario == replaying.scenario else scenario.seed
     numbers = range(first, first + runs - 1)
-    seeds = further_seeds(scenario, cause, seeds=numbers, jobs=jobs, end_s=end_s)
+    facts = facts_of_reproducer(replaying.job.run, cause)
+    seeds = further_seeds(scenario, cause, seeds=numbers, jobs=jobs, end_s=end_s, facts=facts)
     with replaying.job.progress("trying further seeds", runs) as bar, closing(seeds):
         for seeded, outcome in seeds:
             if outcome == "alike" and not outcomes["alike"]:
@@ -175,11 +176,19 @@ def likeliest_to_fail(job: Job, cause: Cause) -> Scenario:
         return stored_scenario(job, job.run)
 
 
+def facts_of_reproducer(run: RunFolder, cause: Cause) -> dict[str, Any]:
+    """Return the facts of the failure whose scenario `likeliest_to_fail` returns."""
+    shrunk = shrunk_run(run, cause)
+    return (shrunk if shrunk.results.exists() else run).read_results().facts
+
+
 def _other_outcomes(outcomes: Outcomes) -> str:
     words = [
         *([f"{outcomes['otherwise']} failed in another way"] if outcomes["otherwise"] else []),
         *([f"{outcomes['unknown']} proved nothing"] if outcomes["unknown"] else []),
     ]
+    if outcomes["fewer faults"]:
+        words.append(f"{outcomes['fewer faults']} missed a fault or crash point of the failure")
     return f"\n  of these runs, {' and '.join(words)}" if words else ""
 
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Mapping
 from contextlib import closing, suppress
 from functools import partial
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 
@@ -19,21 +19,25 @@ from commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from commands.campaign.run.executor import Threads
 from commands.campaign.run.outcome import Finished
 from commands.campaign.systems.simulation import simulate_system
+from harness.checkers.run.crash_facts import has_struck_alike
 from harness.errors import RunFailed, RunStuck
 from harness.records.failure_cause import Cause, fails_for
 from harness.scenario import Scenario
 
-Outcome = Literal["alike", "otherwise", "unknown", "valid"]
+Outcome = Literal["alike", "otherwise", "unknown", "valid", "fewer faults"]
+"""The last is a valid run that lacks a fault or a crash point of the failure."""
 Outcomes = Counter[Outcome]
 
 
-def outcome_of(finished: Finished, cause: Cause) -> Outcome:
-    """Return how a run compares with a failure that had `cause`."""
+def outcome_of(finished: Finished, cause: Cause, facts: Mapping[str, Any] = {}) -> Outcome:
+    """Return how a run compares with a failure that had `cause` and these `facts`."""
     if fails_for(cause, finished.results, finished.history):
         return "alike"
     if finished.results.valid == "unknown":
         return "unknown"
-    return "valid" if finished.results.valid else "otherwise"
+    if not finished.results.valid:
+        return "otherwise"
+    return "valid" if has_struck_alike(finished.results.facts, facts) else "fewer faults"
 
 
 def further_seeds(
@@ -43,9 +47,10 @@ def further_seeds(
     seeds: range,
     jobs: int,
     end_s: float,
+    facts: Mapping[str, Any] = {},
     is_strict: bool = False,
 ) -> Generator[tuple[Scenario, Outcome]]:
-    """Yield the outcomes of `scenario` with these `seeds`, in their order.
+    """Yield the outcomes of `scenario` with these `seeds`, in their order; see `outcome_of`.
 
     No run goes on after `end_s` of the monotonic clock, or after the iterator is closed. Nodes
     that do not start make a run unknown; if `is_strict`, they raise RunFailed.
@@ -53,17 +58,22 @@ def further_seeds(
     interrupt = partial(give_up_at, time.time() + end_s - time.monotonic())
     seeded = [msgspec.structs.replace(scenario, seed=seed) for seed in seeds]
     with closing(Threads(jobs)) as executor, suppress(OutOfTime):
-        run = partial(_outcome, cause=cause, interrupt=interrupt, is_strict=is_strict)
+        run = partial(_outcome, cause=cause, facts=facts, interrupt=interrupt, is_strict=is_strict)
         outcomes = executor.map(run, seeded)
         yield from zip(seeded, outcomes, strict=True)
 
 
 def _outcome(
-    scenario: Scenario, cause: Cause, interrupt: Callable[[], None], *, is_strict: bool
+    scenario: Scenario,
+    cause: Cause,
+    interrupt: Callable[[], None],
+    *,
+    facts: Mapping[str, Any],
+    is_strict: bool,
 ) -> Outcome:
     interrupt()
     try:
-        return outcome_of(simulate_system(scenario, interrupt=interrupt), cause)
+        return outcome_of(simulate_system(scenario, interrupt=interrupt), cause, facts)
     except RunStuck:
         return "unknown"
     except RunFailed:

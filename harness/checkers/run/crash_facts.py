@@ -72,6 +72,20 @@ def struck_kinds(facts: Mapping[str, Any]) -> set[str]:
     return seen | {name for name, count in facts.get("named_faults", {}).items() if count}
 
 
+def has_struck_alike(facts: Mapping[str, Any], failed: Mapping[str, Any]) -> bool:
+    """Return whether a run with these `facts` had the exact faults of the run that has `failed`.
+
+    A run also passes if the program never reaches an armed crash point, for example because a file
+    has another name now. That says nothing about the bug.
+    """
+
+    def crash_points(of: Mapping[str, Any]) -> int:
+        return int(of.get("disk_crashes", 0) + sum(of.get("crash_points_hit", {}).values()))
+
+    has_all_kinds = struck_kinds(facts) >= struck_kinds(failed)
+    return has_all_kinds and crash_points(facts) >= crash_points(failed)
+
+
 def kinds_without_effect(facts: Mapping[str, Any]) -> list[str]:
     """Return the nemeses whose kind of fault was made, but never with an effect."""
     idle, faults = facts.get(WITHOUT_EFFECT, {}), facts.get("faults", {})

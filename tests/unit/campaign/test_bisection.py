@@ -15,7 +15,13 @@ from harness.records.confidence import chance_of_missing, clean_runs_needed
 
 pytestmark = pytest.mark.slow
 
-RUNS = {"g": Runs(clean=9), "B": Runs(hits=8), "m": Runs(masked=6), "x": Runs(error="no build")}
+RUNS = {
+    "g": Runs(clean=9),
+    "B": Runs(hits=8),
+    "m": Runs(masked=6),
+    "x": Runs(error="no build"),
+    "f": Runs(clean=9, with_fewer_faults=9),
+}
 
 
 @pytest.fixture(scope="module")
@@ -78,6 +84,12 @@ def test_a_wrong_revision_is_refused(repository, good, words):
     """The message names the option."""
     with pytest.raises(UserMistake, match=f"--good {good} .*{words}"):
         commit_range(repository, good, "HEAD~1")
+
+
+def test_commits_that_never_reach_the_crash_point_give_no_certainty(repository):
+    """They may have the bug behind another file name."""
+    assert bisected(repository, "ggBB").confidence > 0.99
+    assert bisected(repository, "ffBB").confidence is None
 
 
 def test_only_abandoned_clones_are_removed(repository, tmp_path, monkeypatch):

@@ -12,8 +12,9 @@ import msgspec
 import pytest
 
 from commands.campaign.nightly.pruning import prune
-from commands.campaign.nightly.reproducers import for_today, has_struck_alike
+from commands.campaign.nightly.reproducers import for_today
 from commands.cli import main
+from harness.checkers.run.crash_facts import has_struck_alike
 from harness.errors import UserMistake
 from harness.records.night_evidence import Commit, Observation, Program, SeenCause
 from harness.records.night_folder import open_night
