@@ -84,6 +84,10 @@ class RunResult(_Judged):
     """Each further service, with what its program says about its version."""
     node_groups: dict[str, list[str]] = {}
     images: dict[str, str] = {}
+    idle_stores: list[str] = []
+    """The stores whose client supports none of the workloads."""
+    how_to_separate: str = ""
+    """Advice for services that were checked as one store, and may be several."""
     not_honoured: list[str] = []
     """Of a compose file: the nodes of each service, the image id of each node, and its notes."""
     versions: dict[str, list[list[Any]]] = {}

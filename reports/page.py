@@ -38,7 +38,7 @@ from reports.node_log import NodeLog
 from reports.rates import rate_series
 from reports.replica_lanes import lanes
 from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
-from reports.services import services_phrase
+from reports.services import limit_phrases, services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.verdicts import (
     badge_of,
@@ -255,7 +255,7 @@ def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]
         ("promise", results.promise),
         ("source of the promise", results.promise_source),
         ("model of the disk", results.disk_rule),
-        ("limits", "; ".join(results.not_honoured)),
+        ("limits", "; ".join(limit_phrases(results))),
         ("world", results.world),
         ("seed", results.get("seed")),
         ("nodes", nodes or None),

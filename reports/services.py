@@ -14,3 +14,12 @@ def services_phrase(results: RunResult) -> str:
         name = results.system if service == OWN else service
         phrases.append(f"{name} on {', '.join(nodes)}{f' ({program})' if program else ''}")
     return "; ".join(phrases)
+
+
+def limit_phrases(results: RunResult) -> list[str]:
+    """Return what the run of a compose file has not checked or not honoured."""
+    idle = [
+        f"no request went to {store}: its client does not support this workload"
+        for store in results.idle_stores
+    ]
+    return [*idle, *results.not_honoured]

@@ -74,7 +74,9 @@ def joined(parts: Sequence[Part], threads: int, burst: int) -> Workload:
     return Workload(
         name="+".join(names),
         client=_JointClient([part.workload.client for part in parts], threads),
-        generator=_Shared(tuple(of_each("generator")), tuple(one.threads for one in parts), burst),
+        generator=SharedLoad(
+            tuple(of_each("generator")), tuple(one.threads for one in parts), burst
+        ),
         readers=any_of(*of_each("readers")),
         final_generator=any_of(*of_each("final_generator")),
         epilogue=phases(*reversed(of_each("epilogue"))),  # the first part compares the nodes
@@ -148,7 +150,7 @@ class _Qualified(msgspec.Struct, frozen=True):
         return operation.value
 
 
-class _Shared(msgspec.Struct, frozen=True):
+class SharedLoad(msgspec.Struct, frozen=True):
     """Takes `burst` operations from one of `loads`, then draws another. One whose `threads` are all
     busy is passed over. `left` operations are still to come from the load at `place`.
     """
@@ -172,14 +174,14 @@ class _Shared(msgspec.Struct, frozen=True):
             if answer is not None and answer is not PENDING:
                 loads = (*self.loads[:place], answer[1], *self.loads[place + 1 :])
                 left = (self.left or self.burst) - 1
-                return answer[0], _Shared(loads, self.threads, self.burst, place, left)
+                return answer[0], SharedLoad(loads, self.threads, self.burst, place, left)
         return PENDING
 
     def update(self, context: Context, event: Operation) -> Generator:
         if event.process == NEMESIS:
             return self
         loads = tuple([load.update(context, event) for load in self.loads])
-        return _Shared(loads, self.threads, self.burst, self.place, self.left)
+        return SharedLoad(loads, self.threads, self.burst, self.place, self.left)
 
 
 class _JointClient:

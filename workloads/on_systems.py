@@ -103,6 +103,7 @@ __all__ = [
     "NodeCaller",
     "OnSystem",
     "SystemClient",
+    "can_run",
     "node_checkers",
     "on_system",
     "variant_for",
@@ -303,15 +304,16 @@ def variant_for(workload: str, methods: Collection[str]) -> OnSystem:
         if not any({*other.methods} < {*variant.methods} for other in ON_SYSTEMS[workload])
     ]
     missing = " or ".join(dict.fromkeys(lacking))
-    can = [name for name in ON_SYSTEMS if _runs(name, methods)]
+    can = [name for name in ON_SYSTEMS if can_run(name, methods)]
     raise UserMistake(
         f"the workload {workload!r} needs more methods of the client: {missing}; "
         f"the client supports: {', '.join(can) or 'none'}"
     )
 
 
-def _runs(workload: str, methods: Collection[str]) -> bool:
-    return any({*variant.methods} <= {*methods} for variant in ON_SYSTEMS[workload])
+def can_run(workload: str, methods: Collection[str]) -> bool:
+    """Return whether a client with `methods` supports `workload`."""
+    return any({*variant.methods} <= {*methods} for variant in ON_SYSTEMS.get(workload, ()))
 
 
 def on_system(

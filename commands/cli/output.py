@@ -35,7 +35,7 @@ from harness.store import open_run
 from harness.verdict import STIMULI
 from reports.accounts import group_phrase, happened_phrase, runs_phrase, thin_phrase
 from reports.guarantees import faults_phrase, guarantee_table, guarantees
-from reports.services import services_phrase
+from reports.services import limit_phrases, services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.wording import counted, options_phrase, version_phrase, versions_phrase, zeros_phrase
 
@@ -104,6 +104,8 @@ def print_summary(
     if not summary.losses_that_matter and (files := _unsynced_files(summary, ZEROS)):
         lines += _wrapped("  zeros:     ", zeros_phrase([*dict.fromkeys(files)]))
     lines += _sharing_hint(summary)
+    if summary.how_to_separate:
+        lines.append(f"  stores:    {summary.how_to_separate}")
     if len(summary.causes) > (summary.valid is False):
         lines += cause_lines(summary.causes, summary.run)
     lines += _accepted_lines(summary)
@@ -321,7 +323,7 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
         *([f"  promise:   {summary.promise}{source}{program}"] if summary.promise else []),
         *([f"  versions:  {versions}"] if versions else []),
         *([f"  services:  {services}"] if (services := services_phrase(summary)) else []),
-        *(f"  limit:     {note}" for note in summary.not_honoured),
+        *(f"  limit:     {note}" for note in limit_phrases(summary)),
         (
             "  disk:      a power loss drops all or part of what was not fsynced; "
             f"the model is {summary.disk_rule}{'' if summary.zeros else ' without zeros'}"

@@ -34,6 +34,7 @@ from harness.history.conventions import Convention, independent
 from harness.history.joint import CHOOSE_A_MODEL, part_of, require_workload, workloads_among
 from harness.history.operation import NEMESIS, Operation
 from harness.history.paired import paired
+from harness.history.stores import require_one_store
 
 STIMULUS: Final = "stimulus"
 """The invariant in findings of a checker that had nothing to judge."""
@@ -165,6 +166,7 @@ class Question:
 
     def _load(self, encode: Callable[[list[Operation], Convention], Columns]) -> list[Operation]:
         """Return all operations, after `encode` has checked them and made the columns."""
+        require_one_store(self.path)
         found, source = load_operations(self.path, self.format_name)
         if self.format_name == "jsonl" and (among := workloads_among(one.f for one in found)):
             require_workload(self._workload, among, self.path, CHOOSE_A_MODEL)

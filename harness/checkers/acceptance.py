@@ -48,8 +48,8 @@ class Sighting(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Acceptance(msgspec.Struct, frozen=True):
-    """What a run accepts: the user's `entries`, and the `weaknesses` (by node) of the nodes that
-    are `dependencies`.
+    """What a run accepts: the user's `entries`, and the `weaknesses` (by node or store) of the
+    nodes that are `dependencies`.
     """
 
     entries: Sequence[str] = ()
@@ -88,7 +88,7 @@ class Acceptance(msgspec.Struct, frozen=True):
         words = escaped(signature.words)
         before, to_blame = faults.of(found) if faults else (frozenset[str](), frozenset[str]())
         entry = str(Entry(words, to_blame))
-        known = known_as(entry, self.weaknesses.get(found.node, ()))
+        known = known_as(entry, self.weaknesses.get(found.node or found.store, ()))
         of_dependency = bool(known) and not faults and found.node in self.dependencies
         return Sighting(
             cause=signature.stored,
@@ -125,7 +125,8 @@ def was_read_back(verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits],
     findings = [Finding.of(found) for one in verdicts.values() for found in one.evidence]
     return (
         any(one.promise == "data" for one in traits.values())
-        and facts.get("recovered_after_ns") != -1
+        # Each of several stores has this fact, after its name.
+        and all(facts[name] != -1 for name in facts if name.endswith("recovered_after_ns"))
         and not any(one.invariant == "data-is-readable" for one in findings)
         and not any(one.is_wrong_answer for one in run.history[end_of_faults(run.history) :])
         # The whole system failed while a node was down, and that may have had a second reason.

@@ -41,6 +41,8 @@ class Finding(Record):
 
     workload: str = ""
     """In a run of several workloads: the one that it is about."""
+    store: str = ""
+    """The same in a run of several stores."""
     node: str = ""
     group: int = 0
     index: int | None = None

@@ -42,6 +42,7 @@ from harness.history.joint import (
 )
 from harness.history.journal import HistoryDamaged
 from harness.history.operation import NEMESIS, Operation
+from harness.history.stores import require_one_store
 from harness.text_files import open_decoded
 
 
@@ -211,6 +212,7 @@ def load_columns(
 
     `compared` has the meaning that it has in `columns`. Of a joint run only `workload` counts.
     """
+    require_one_store(path)
     with events_located(path, name), opened(path, name) as source:
         events, as_knossos = _read_events(source, name), FORMATS[name].as_knossos
         if name == "jsonl" and (among := workloads_among(events.fs)):

@@ -27,7 +27,7 @@ OF_CONVENTION: Final = {
 """The convention of a model of ``check`` -> the workload whose operations it reads."""
 CHOOSE_A_MODEL: Final = "choose the --model of one of them"
 
-_BLANK: Final = Operation(process=NEMESIS, type="info", f="")
+BLANK: Final = Operation(process=NEMESIS, type="info", f="")
 
 
 def may_join(workload: str) -> bool:
@@ -77,5 +77,5 @@ def part_of(history: Sequence[Operation], workload: str, *, places: bool = True)
         elif owner == workload:
             part.append(replace(one, f=f))
         elif places:
-            part.append(_BLANK)
+            part.append(BLANK)
     return part

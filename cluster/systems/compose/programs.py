@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from cluster.systems.compose.deployment import Container
+from cluster.systems.compose.deployment import BUILT, Container
 from cluster.systems.described import PROTOCOLS
 
 _SHELLS: Final = frozenset({"sh", "ash", "bash", "dash"})
@@ -81,6 +81,14 @@ def likely_protocol(container: Container) -> str:
     return max(signs, key=signs.__getitem__, default="")
 
 
+def is_database(container: Container) -> bool:
+    """Return whether more than its name shows that a container is a database."""
+    signs = _signs(container).values()
+    return "protocol" in container.settings or any(
+        one.in_program or one.in_image or one.in_ports for one in signs
+    )
+
+
 def likely_database(containers: Mapping[str, Container]) -> str:
     """Return the node that most likely holds the data of a stack; ``""`` if none looks so."""
 
@@ -97,13 +105,17 @@ def likely_database(containers: Mapping[str, Container]) -> str:
 def _signs(container: Container) -> dict[str, _Signs]:
     program = _words(" ".join(program_of(container)))
     image = _words(re.split("[:@]", posixpath.basename(container.image))[0])
+    if container.image.startswith(BUILT):  # it is named after the service
+        image = set()
     name = _words(container.service)
     # An entrypoint may well be called init.
-    if container.is_job or _TOOLS & (image | name | (program - {"init", "setup"})):
+    if container.is_job or _TOOLS & (image | (program - {"init", "setup"})):
         return {}
     found = {}
     for protocol in filter(PROTOCOLS.__contains__, _SERVERS):
         servers = {*_SERVERS[protocol].split()}
+        if name & _TOOLS and not servers & program:
+            continue
         found[protocol] = _Signs(
             in_program=bool(servers & program),
             in_image=bool(servers & image),

@@ -62,6 +62,8 @@ class NodeSlot:
         """Whether it has ended as a job. It is never started again, and never counts as down."""
         self.unhealthy = ("", 0.0)
         """Why its last health check failed, and until when that answer holds."""
+        self.open_ports: list[int] = []
+        """See `cluster.worlds.system.declared_ports`."""
         self.turn = asyncio.Lock()
         """Held while the node is started or stopped."""
         self.running = False
@@ -108,9 +110,16 @@ class NodeSlot:
         """
         if self.container is None:
             return False
-        serves = self.node.port or has_client(type(self.service))
+        serves = self.node.port or self.open_ports or has_client(type(self.service))
         is_checked = self.container.health is not None and not is_first_start
         return self.container.is_job or not (serves or is_checked)
+
+    def is_unchecked(self) -> bool:
+        """Return whether it is a container, and nothing tells whether that serves."""
+        if self.container is None or self.is_done:
+            return False
+        has_check = self.container.health or self.container.settings.get("ready")
+        return not (has_check or self.node.port or self.open_ports)
 
     def serve(self, began_ns: int) -> None:
         """Record a request that succeeded and began at `began_ns`; see `SystemConnection`."""

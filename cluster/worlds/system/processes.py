@@ -190,13 +190,18 @@ class NodeProcesses(WallTimeline):
     def _after_exit(self, slot: NodeSlot, ending: Stopped) -> None:
         """Note the end of a process, before its node is started again."""
 
+    @abstractmethod
+    def _missed_by(self, slot: NodeSlot) -> list[str]:
+        """Return the nodes whose outage can be why the process of `slot` has just ended."""
+
     def version_of(self, node: str) -> str:
         """See `Versions`."""
         return self._slots[node].node.version
 
     def _ended(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
         slot.running, slot.exit_code = False, exit_code
-        if exit_code == 0 and not slot.intent and slot.may_be_job(is_first_start=not self._is_up):
+        may_be_job = slot.may_be_job(is_first_start=not self._is_up) and not self._missed_by(slot)
+        if exit_code == 0 and not slot.intent and may_be_job:
             if not (slot.service.may_exit or self._is_in_setup(slot, at_ns)):
                 self.late_jobs.append(slot.node.name)
             slot.is_done = slot.served = True

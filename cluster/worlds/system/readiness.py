@@ -15,6 +15,7 @@ from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.log_excerpt import log_excerpt, quoted_log
 from cluster.worlds.process.node import log_tail
 from cluster.worlds.system.calls import CallThread, call
+from cluster.worlds.system.declared_ports import why_silent
 from cluster.worlds.system.node import NodeSlot
 
 SERVE_S = 0.5
@@ -75,7 +76,7 @@ async def _why_not_ready(system: System, slot: NodeSlot) -> str:
         thread.close()
     if served is False:
         return "its ready check returned False"
-    if reason := await why_unhealthy(slot):
+    if reason := await why_unhealthy(slot) or await why_silent(slot):
         return reason
     slot.is_joining = False
     slot.served |= not has_client(type(slot.service))

@@ -84,7 +84,7 @@ class Recovery(Members):
         self._note_outage(ending.node, rules)
         if ending.cause != "error":
             return
-        missed = [node for node in rules.needs.get(ending.node, ()) if self._has_missed(slot, node)]
+        missed = self._missed_by(slot)
         if missed and not rules.is_crash(ending):
             slot.failed_starts = 0
             self._record(
@@ -122,6 +122,10 @@ class Recovery(Members):
                 self._back_ns[node] = time.monotonic_ns()
                 return
             await asyncio.sleep(readiness.READY_INTERVAL_S)
+
+    def _missed_by(self, slot: NodeSlot) -> list[str]:
+        needed = self.exit_rules.needs.get(slot.node.name, ()) if self.exit_rules else ()
+        return [node for node in needed if self._has_missed(slot, node)]
 
     def _has_missed(self, slot: NodeSlot, node: str) -> bool:
         """Return whether an outage of `node` can be why the process of `slot` has just ended."""

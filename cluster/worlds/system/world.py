@@ -24,7 +24,7 @@ from cluster.masking.mask import Secrets
 from cluster.node_names import OWN, by_service, first_service, service_of
 from cluster.requests import CrashOrder
 from cluster.systems.compose.deployment import containers_of, secrets_of
-from cluster.systems.services import client_nodes, services_of
+from cluster.systems.services import client_nodes, methods_of_stores, services_of, stores_of
 from cluster.systems.system import System, changes_members
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed
@@ -44,6 +44,7 @@ from cluster.worlds.system.client_programs import (
 )
 from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.system.container_commands import ContainerCommands
+from cluster.worlds.system.declared_ports import note_open_ports, watch_ports
 from cluster.worlds.system.dependencies import FirstStart, first_start_s
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
@@ -149,6 +150,8 @@ class SystemWorld(Recovery):
             self.first_start_ns = self.now_ns() - began_ns
             await call(self._thread, slots[0].service.setup, self._running_nodes(name))
         await asyncio.gather(*(slot.host.settle() for slot in self._slots.values()))
+        for slot in self._slots.values():
+            await note_open_ports(slot)
         self._is_up = True
 
     async def _first_start(self, slots: Sequence[NodeSlot]) -> None:
@@ -170,6 +173,9 @@ class SystemWorld(Recovery):
             msgspec.structs.force_setattr(event, "at_ns", 0)
         for leadership in self._leaderships.values():
             self.spawn(leadership.watch())
+        for slot in self._slots.values():
+            if slot.container and slot.container.ports:
+                self.spawn(watch_ports(slot))
 
     def end_early(self, error: Exception) -> None:
         """End `run` with `error`, unless the run is over: `down` must not be interrupted."""
@@ -232,6 +238,10 @@ class SystemWorld(Recovery):
         """Return the nodes (of `names`, else of all) that do not serve, with the reason."""
         asked = [self._slots[name] for name in names or self.nodes]
         return await readiness.not_ready(self.system, asked)
+
+    def unchecked(self) -> list[str]:
+        """Return the containers of which nothing tells whether they serve."""
+        return [name for name, slot in self._slots.items() if slot.is_unchecked()]
 
     def grace_ns(self, limit_ns: int) -> int:
         """See `nemesis.ready.ReadyChecks`. A time that the system states holds as it is, but any
@@ -303,8 +313,17 @@ class SystemWorld(Recovery):
         return list(self._hosts.hosts[node].disk.ledger(since, with_data=False))
 
     async def client_methods(self) -> frozenset[str]:
-        """Return the names of everything that the clients of all services have."""
-        services = by_service(self.client_nodes)
+        """Return the names of everything that the clients of all services have; for several
+        stores, their `methods_of_stores`.
+        """
+        if len(stores := stores_of(self.system)) > 1:
+            return methods_of_stores(
+                {name: await self._methods_at(stores[name]) for name in stores}
+            )
+        return await self._methods_at(self.client_nodes)
+
+    async def _methods_at(self, nodes: Sequence[str]) -> frozenset[str]:
+        services = by_service(nodes)
         methods = [await self._client_methods(name) for name in services]
         return frozenset.intersection(*methods) if methods else frozenset()
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from types import MappingProxyType
-from typing import Any
+from typing import Any, BinaryIO
 
 import msgspec
 
@@ -22,6 +22,7 @@ from harness.checkers.run.cut_off import Unfinished
 from harness.code_version import environment
 from harness.history.journal import Journal
 from harness.history.operation import Operation
+from harness.history.stores import StoreThreads, history_of_store
 from harness.records.cause_groups import groups_of_run
 from harness.run_result import RunResult
 from harness.scenario import Scenario, dump_scenario
@@ -47,6 +48,7 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     cpu_parts: dict[str, float] = {}
     """The processor time of the other processes of a simulation, by what it was used for."""
     used: Used = Used()
+    stores: tuple[StoreThreads, ...] = ()
 
     def __post_init__(self) -> None:
         """Accept `results` as a plain dict too."""
@@ -151,11 +153,20 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
     keep_project(finished.scenario, finished.used, folder, copies=copies and may_be_replayed)
     if not folder.history.exists():
         with folder.open_history() as file:
-            journal = Journal(file)
-            for operation in finished.history:
-                journal.record(operation, operation.time_ns)
-            journal.close()
+            _write_history(finished.history, file)
+    for store in finished.stores if len(finished.stores) > 1 else ():
+        path = history_of_store(folder.history, store.name)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with path.open("wb") as file:
+            _write_history(store.part_of(finished.history, places=False), file)
     folder.write_trace(finished.trace)
     folder.write_tape(finished.draws)
     folder.settle_disks(keep=finished.scenario.keep_disks or not passed)
     folder.write_results(finished.results)
+
+
+def _write_history(history: Sequence[Operation], file: BinaryIO) -> None:
+    journal = Journal(file)
+    for operation in history:
+        journal.record(operation, operation.time_ns)
+    journal.close()

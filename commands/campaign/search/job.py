@@ -56,6 +56,8 @@ _SHOWN = (
     "services",
     "node_groups",
     "not_honoured",
+    "idle_stores",
+    "how_to_separate",
     "promise",
     "promise_source",
     "disk_rule",
@@ -241,6 +243,9 @@ def _with_all_workloads(
     if len(passed := _passed_workloads(found)) > 1:
         workloads = ", ".join(sorted(passed))
         summary = summary.replace(workload=workloads, checkers=_checkers(found), promise="")
+        if summary.idle_stores:  # they may have had their turn in other seeds
+            checked = {name.rpartition("/")[0] for name in summary.checkers}
+            summary = summary.replace(idle_stores=sorted({*summary.idle_stores} - checked))
     searching = subject_of(scenario.system).searching
     if seen := searching.went_through(scenario, found.facts, passed, profiles=mode.profiles):
         summary = summary.replace(facts=found.facts, seeds_with=found.seeds_with, **seen)

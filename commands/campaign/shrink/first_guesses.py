@@ -43,6 +43,7 @@ class Clue(msgspec.Struct, frozen=True):
     named: list[Operation]
     end_s: float
     workload: str
+    store: str = ""
 
 
 def clue_of(cause: Cause, results: RunResult, history: Sequence[Operation]) -> Clue:
@@ -52,7 +53,14 @@ def clue_of(cause: Cause, results: RunResult, history: Sequence[Operation]) -> C
         named = named_operations(found, history)
         end_ns = max((one.ended.time_ns for one in named), default=found.get("time_ns") or 0)
         end_s = end_ns / SECOND_NS + _MARGIN_S if end_ns > 0 else math.inf
-        clues.append(Clue([one.invoked for one in named], end_s, found.get(WORKLOAD, "")))
+        clues.append(
+            Clue(
+                [one.invoked for one in named],
+                end_s,
+                found.get(WORKLOAD, ""),
+                found.get("store", ""),
+            )
+        )
     return min(clues, key=lambda clue: clue.end_s)
 
 
@@ -86,7 +94,7 @@ def guesses_of_system(
     steps = load_of(history, threads)
     listed = msgspec.convert(scenario.options.get(EXACT, steps), tuple[ExactStep, ...])
     whole = RecordedSchedule(scenario=bare, steps=listed, faults=tuple(scenario.faults))
-    if clue.workload:
+    if clue.workload and not clue.store:  # stores would get other threads
         own = {one.process % threads for one in history if workload_of(one.f) == clue.workload}
         steps = load_of(part_of(history, clue.workload, places=False), threads)
         steps = [replace(one, client=one.client - min(own)) for one in steps if one.client in own]

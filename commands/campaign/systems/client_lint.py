@@ -18,7 +18,7 @@ from typing import Any
 import msgspec
 
 from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import all_nodes
+from cluster.systems.services import all_nodes, methods_at, stores_of
 from cluster.systems.system import Node, System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.isolated.hosts import IsolatedHosts
@@ -238,7 +238,8 @@ def lint_system(
         try:
             await world.up()
             try:
-                has = await world.client_methods()
+                own_store = next(iter(stores_of(system)), "")
+                has = methods_at(own_store, await world.client_methods())
             except WorldFailed as error:
                 raise ClientFails(str(error)) from error
             own = {name for promise in promises for name in promise.actions}

@@ -21,6 +21,7 @@ from cluster.systems.services import (
     named_groups,
     own_nodes,
     services_of,
+    stores_of,
 )
 from cluster.systems.system import System, changes_members
 from cluster.worlds.docker.compose_host import limit_of_power_losses
@@ -55,6 +56,7 @@ from commands.campaign.systems.plan import (
     system_with_options,
 )
 from commands.campaign.systems.services import check_services
+from commands.campaign.systems.stack_notes import how_to_separate, limits_of
 from commands.campaign.systems.versions import first_versions, running_versions
 from harness.checkers.run.cut_off import longest_wait
 from harness.errors import UserMistake
@@ -200,7 +202,13 @@ def judge_system(
     if deployment := deployment_in(system):
         services["node_groups"] = {name: [*nodes] for name, nodes in named_groups(system).items()}
         services["images"] = {name: one.image_id for name, one in deployment.containers.items()}
-        services["not_honoured"] = [*deployment.notes]
+        has_commands = plan.scenario.workload == TEST_COMMANDS
+        asked = [] if has_commands else [*dict.fromkeys(plan.test.client_nodes)]
+        if plan.stores:
+            services["idle_stores"] = sorted(
+                stores_of(system).keys() - {one.name for one in plan.stores}
+            )
+        services["not_honoured"] = [*limits_of(system, asked, observed.state), *deployment.notes]
         if plan.scenario.world == "docker":
             services["not_honoured"].append(limit_of_power_losses(deployment.containers))
     finished = judge_run(
@@ -229,8 +237,10 @@ def judge_system(
     checkers = finished.results["checkers"]
     if plan.scenario.workload == "counter" and "counter" in checkers:
         checkers["linearizable"] = {**checkers["counter"], "evidence": [], "same_as": "counter"}
+    if deployment and (advice := how_to_separate(system, finished.results, finished.history)):
+        finished.results["how_to_separate"] = advice
     used = Used(commands=observed.commands, deployment=deployment_in(system))
-    return msgspec.structs.replace(finished, used=used)
+    return msgspec.structs.replace(finished, used=used, stores=plan.stores)
 
 
 def store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:

@@ -8,8 +8,9 @@ from typing import Final
 
 from cluster.node_names import OWN, service_of
 from cluster.systems.compose.deployment import Container, containers_of
+from cluster.systems.compose.programs import is_database
 from cluster.systems.dependency import Dependency
-from cluster.systems.services import all_nodes, is_worker, kind_of, services_of
+from cluster.systems.services import all_nodes, is_worker, kind_of, services_of, stores_of
 from cluster.systems.system import System
 from cluster.trace import Event, Stopped
 from harness.checkers.acceptance import Acceptance
@@ -26,9 +27,10 @@ def acceptance_of(system: System, scenario: Scenario) -> Acceptance:
     """Return what a run of `system` accepts, and which weaknesses its nodes are known for."""
     kinds = {node: kind_of(system, service_of(node)) for node in all_nodes(system, scenario.nodes)}
     weaknesses = {node: kind.known_weaknesses for node, kind in kinds.items()}
+    of_stores = {store: weaknesses[nodes[0]] for store, nodes in stores_of(system).items()}
     return Acceptance(
         scenario.accept,
-        weaknesses={"": system.known_weaknesses, **weaknesses},
+        weaknesses={"": system.known_weaknesses, **of_stores, **weaknesses},
         dependencies=frozenset(node for node in kinds if issubclass(kinds[node], Dependency)),
     )
 
@@ -63,7 +65,7 @@ class RulesOfRun:
 def needs_of(system: System, nodes: Sequence[str]) -> dict[str, list[str]]:
     """Return for each node that may exit during an outage of others, which these are."""
     if containers := containers_of(system):
-        needs = {node: _used_by(node, containers) for node in nodes if containers[node].restarts}
+        needs = {node: _needed_by(node, containers) for node in nodes if containers[node].restarts}
     else:
         needs = {
             node: [other for other in nodes if _uses(system, service_of(node), service_of(other))]
@@ -80,6 +82,36 @@ def _uses(system: System, service: str, other: str) -> bool:
     order = [*services_of(system), OWN]
     starts_later = order.index(service) > order.index(other)
     return starts_later or is_worker(user) or issubclass(used, Dependency)
+
+
+def _needed_by(node: str, containers: Mapping[str, Container]) -> list[str]:
+    """Return the containers that `node` may connect to.
+
+    ``depends_on`` is often incomplete. So it also needs those that its command or variables name,
+    and any database. If the file tells nothing, it needs every server. But a database needs only
+    what the file tells, and no node needs its peers.
+    """
+    own = containers[node]
+    others = {
+        name: one
+        for name, one in containers.items()
+        if service_of(name) != service_of(node) and node not in _used_by(name, containers)
+    }
+    words = {*re.findall(r"[\w.-]+", " ".join([*own.command, *own.environment.values()]))}
+    servers = [name for name, one in others.items() if _is_server(one)]
+    needed = {*own.depends_on, *(name for name in others if words & {*others[name].names})}
+    databases = {name for name in others if is_database(others[name])}
+    if is_database(own):
+        # Its user or its schema is often called like the application.
+        needed &= {*own.depends_on, *databases}
+    else:
+        needed.update(databases if needed else servers)
+    return sorted(needed.union(*(_used_by(name, containers) for name in needed)))
+
+
+def _is_server(container: Container) -> bool:
+    has_port = container.ports or "port" in container.settings
+    return bool(has_port or container.health) or is_database(container)
 
 
 def _used_by(node: str, containers: Mapping[str, Container]) -> list[str]:

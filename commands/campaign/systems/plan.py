@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections import ChainMap
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
+from itertools import cycle, islice
 from typing import Annotated, Any
 
 import msgspec
 
+from cluster.node_names import service_of
 from cluster.systems.compose.antithesis import templates_of
 from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import all_nodes, client_nodes
+from cluster.systems.services import all_nodes, client_nodes, kind_of, methods_at, stores_of
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
 from cluster.worlds.docker.compose_host import without_volumes
@@ -33,9 +36,11 @@ from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.checkers.run.shared_data import SharedData
 from harness.checkers.run.unused_disks import UnusedDisks
 from harness.checkers.run.wall_clocks import WallClocks
+from harness.checkers.run.wrong_answers import WrongAnswers
 from harness.errors import UserMistake
 from harness.generator import NOTHING, SECOND_NS, Generator, sleep
 from harness.history.joint import JOINABLE
+from harness.history.stores import StoreThreads
 from harness.runner.test import OVERTIME_NS, Workload
 from harness.runner.timeouts import (
     ClientTimeouts,
@@ -67,6 +72,7 @@ from workloads.on_systems import (
     ON_SYSTEMS,
     Clients,
     OnSystem,
+    can_run,
     node_checkers,
     on_system,
     variant_for,
@@ -74,6 +80,7 @@ from workloads.on_systems import (
 from workloads.promise.checker import definition_in
 from workloads.promise.definition import Definition
 from workloads.promise.rules import longest_wait_ns
+from workloads.stores import StoreLoad, side_by_side
 
 BURST = "burst"
 """The option for how many operations begin at once. They contend also at a low rate."""
@@ -115,6 +122,7 @@ class SystemPlan(Planned, frozen=True, kw_only=True):
 
     promise: str
     aside: tuple[str, ...]
+    stores: tuple[StoreThreads, ...] = ()
 
 
 class _Load(msgspec.Struct, frozen=True, kw_only=True):
@@ -128,10 +136,17 @@ class _Load(msgspec.Struct, frozen=True, kw_only=True):
     may_fail: tuple[str, ...] = ()
     stated: dict[str, Definition] = {}
     """The workloads that are a `reprise.Promise`."""
+    of_stores: dict[StoreThreads, _Load] = {}
+    """If the system has several stores: the load of each."""
+    nodes: tuple[str, ...] = ()
+    """And then the node of each thread."""
 
     @property
     def promise(self) -> str:
         """The promises in words."""
+        if self.of_stores:
+            loads = self.of_stores.items()
+            return "; ".join(f"{store.name}: {one.promise}" for store, one in loads if one.promise)
         if len(self.promises) == 1:
             return "".join(self.promises.values())
         return ", ".join(f"{name} {promise}".strip() for name, promise in self.promises.items())
@@ -196,10 +211,17 @@ def plan_system(
     has_commands = scenario.workload == TEST_COMMANDS
     if has_commands:
         load = _command_load(scenario, tape, system, timeouts, limits)
-    elif clients.is_joint:
-        load = _joint_load(scenario, clients, make_load, len(asked), burst)
+    elif len(stores_of(system)) > 1:
+        load = _load_of_stores(scenario, system, clients, make_load, burst)
     else:
-        load = make_load(scenario, clients)
+        load = _load_at(
+            asked,
+            workloads_in(scenario.workload),
+            scenario,
+            clients,
+            make_load=make_load,
+            burst=burst,
+        )
     workload = msgspec.structs.replace(load.workload, burst=burst)
     is_drawn = bool(scenario.kind)  # a search has other seeds to spend its time on
     ready = ReadyNemesis(lambda lost: timeouts.end_load(hopeless=lost and is_drawn))
@@ -234,11 +256,16 @@ def plan_system(
     )
     overtime_ns = _overtime_ns(scenario, system, load, limits.rejoin_ns, timeouts.final_ns)
     test = msgspec.structs.replace(
-        test, overtime_ns=overtime_ns, concurrency=load.threads, client_nodes=asked
+        test, overtime_ns=overtime_ns, concurrency=load.threads, client_nodes=load.nodes or asked
     )
     drawn = {"nemesis": faults.names, **load.drawn}
     return SystemPlan(
-        scenario=scenario, test=test, drawn=drawn, promise=load.promise, aside=load.aside
+        scenario=scenario,
+        test=test,
+        drawn=drawn,
+        promise=load.promise,
+        aside=load.aside,
+        stores=(*load.of_stores,),
     )
 
 
@@ -281,10 +308,76 @@ def all_methods(workload: str) -> frozenset[str]:
     return frozenset(method for variant in variants for method in variant.methods)
 
 
+def _load_of_stores(
+    scenario: Scenario,
+    system: System,
+    clients: Clients,
+    make_load: Callable[..., _Load],
+    burst: int,
+) -> _Load:
+    """Return the load in which each store has the workloads that its client supports. Raises
+    UserMistake if one is left over.
+    """
+    names, stores = workloads_in(scenario.workload), stores_of(system)
+    methods = {store: methods_at(store, clients.methods) for store in stores}
+    for name in names:
+        if not any(can_run(name, own) for own in methods.values()):
+            variant_for(name, next(iter(methods.values())))  # says which methods are missing
+    loads = {}
+    for store, nodes in stores.items():
+        if supported := [name for name in names if can_run(name, methods[store])]:
+            own = msgspec.structs.replace(clients, methods=methods[store])
+            # Each draws from the start, so that a store's options do not depend on the others.
+            make_own = partial(make_load, tape=Tape(scenario.seed))
+            loads[store] = _load_at(
+                nodes, supported, scenario, own, make_load=make_own, burst=burst
+            )
+    threads = sum(load.threads for load in loads.values())
+    parts: list[StoreLoad] = []
+    asked: list[str] = []
+    for store, load in loads.items():
+        own_threads = StoreThreads(store, range(len(asked), len(asked) + load.threads), threads)
+        parts.append(StoreLoad(own_threads, stores[store], load.workload))
+        asked += islice(cycle(stores[store]), load.threads)
+    of_nodes = [one.name for one in node_checkers(RecoveryLimits(0, 0), may_exit=False)]
+    drawn = ChainMap(*(load.drawn for load in loads.values()))
+    return _Load(
+        workload=side_by_side(parts, burst, [*of_nodes, WrongAnswers.name]),
+        threads=threads,
+        drawn={
+            key: value
+            for key, value in drawn.items()
+            if all(own.get(key, value) == value for own in drawn.maps)
+        },
+        promises={**ChainMap(*(load.promises for load in loads.values()))},
+        aside=tuple(dict.fromkeys(name for load in loads.values() for name in load.aside)),
+        stated={**ChainMap(*(load.stated for load in loads.values()))},
+        of_stores={part.store: loads[part.store.name] for part in parts},
+        nodes=tuple(asked),
+    )
+
+
+def _load_at(
+    nodes: Sequence[str],
+    names: Sequence[str],
+    scenario: Scenario,
+    clients: Clients,
+    *,
+    make_load: Callable[..., _Load],
+    burst: int,
+) -> _Load:
+    """Return the load of the workloads `names` at the `nodes` of one store. Raises UserMistake."""
+    make_load = partial(make_load, nodes=nodes)
+    if clients.is_joint:
+        return _joint_load(scenario, names, clients, make_load, nodes=len(nodes), burst=burst)
+    return make_load(scenario, clients)
+
+
 def _load(
     scenario: Scenario,
     clients: Clients,
     *,
+    nodes: Sequence[str],
     tape: Tape,
     system: System,
     timeouts: ClientTimeouts,
@@ -294,9 +387,12 @@ def _load(
     variant = variant_for(scenario.workload, clients.methods)
     if scenario.options.get(WORKLOAD_RULES) == FIRST_RULES:
         variant = msgspec.structs.replace(variant, **variant.first_rules)
-    options = _options(scenario, tape, variant, system)
-    promise = options.pop(PROMISE, system.promises.get(scenario.workload, variant.promise))
-    asked = len(client_nodes(system, scenario.nodes))
+    options = _options(scenario, tape, variant, system, nodes)
+    promises = {**system.promises}
+    if stores_of(system):
+        promises = getattr(kind_of(system, service_of(nodes[0])), "promises", promises)
+    promise = options.pop(PROMISE, promises.get(scenario.workload, variant.promise))
+    asked = len(nodes)
     workload, aside = on_system(
         WORKLOADS[scenario.workload].make(options),
         variant,
@@ -337,16 +433,16 @@ def _command_load(
 
 def _joint_load(
     scenario: Scenario,
+    names: Sequence[str],
     clients: Clients,
     make_load: Callable[[Scenario, Clients], _Load],
+    *,
     nodes: int,
     burst: int,
 ) -> _Load:
     """Return the load of several workloads at so many `nodes`. Raises UserMistake."""
     # The first workload compares the nodes, which a promise cannot.
-    names = sorted(
-        workloads_in(scenario.workload), key=lambda one: one == "jobs" or one not in JOINABLE
-    )
+    names = sorted(names, key=lambda one: one == "jobs" or one not in JOINABLE)
     period = threads_each(scenario.concurrency, nodes)
     slower = min(len(names), READERS_SLOWER) if scenario.simulated or scenario.drawn.kind else 1
     parts: list[Part] = []
@@ -423,14 +519,15 @@ def _overtime_ns(
     return OVERTIME_NS + waits_ns + round((reads_s + system.settle_s) * SECOND_NS)
 
 
-def _options(scenario: Scenario, tape: Tape, variant: OnSystem, system: System) -> dict[str, Any]:
+def _options(
+    scenario: Scenario, tape: Tape, variant: OnSystem, system: System, nodes: Sequence[str]
+) -> dict[str, Any]:
     """Return the options of the workload, drawn where the scenario has none."""
     given = {name: value for name, value in scenario.options.items() if name not in system.options}
     for name, value in variant.fixed.items():
         if given.get(name, value) != value:
             needed = ", ".join(variant.methods)
             raise UserMistake(f"option {name} must be {value} for a client that has only {needed}")
-    nodes = client_nodes(system, scenario.nodes)
     drawn = WORKLOADS[scenario.workload].swarm(tape.stream("plan"), {**given, "nodes": nodes})
     least = {
         name: max(drawn[name], value) for name, value in variant.least.items() if name not in given

@@ -41,13 +41,20 @@ class Stats:
     name = "stats"
     traits = Traits(promise="none", judges_part=True, scope="the run")
 
-    def __init__(self, may_fail: tuple[str, ...] = (), limit_ns: int | None = None) -> None:
+    def __init__(
+        self,
+        may_fail: tuple[str, ...] = (),
+        limit_ns: int | None = None,
+        *,
+        only_counts: bool = False,
+    ) -> None:
         """Create the checker. None of the operations in `may_fail` needs to succeed.
 
         `limit_ns` is the recovery timeout of a system. What fails for so long without a fault does
-        not lack time.
+        not lack time. It `only_counts` where other checkers judge the parts of the history.
         """
         self._may_fail, self.limit_ns = may_fail, limit_ns
+        self._only_counts = only_counts
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; fact ``operations``: f -> counts by type, fraction of ok, latency
@@ -77,7 +84,7 @@ class Stats:
         never = [
             f for f, row in sorted(counts.items()) if not row["ok"] and f not in self._may_fail
         ]
-        if counts and not never:
+        if self._only_counts or (counts and not never):
             return Verdict(valid=True, facts=facts)
         what = "no client operation was invoked"
         if never:

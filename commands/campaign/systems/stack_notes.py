@@ -1,0 +1,69 @@
+"""What the verdict on a compose file does not cover, and what may be wrong in the file. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from math import inf
+from typing import Any, Final
+
+from cluster.node_names import service_of
+from cluster.systems.compose.deployment import containers_of
+from cluster.systems.services import stores_of
+from cluster.systems.system import System
+from harness.checkers.finding import Finding
+from harness.checkers.run.recovery import AWAIT_SERVICE
+from harness.checkers.stored_traits import stored_traits
+from harness.history.operation import NEMESIS, Operation
+from harness.run_result import RunResult
+from reports.finding_operations import named_operations
+from reports.guarantees import fault_count
+
+UNCHECKED: Final = "unchecked"
+"""In the final state of a container of which nothing tells whether it serves."""
+
+
+def limits_of(system: System, asked: Collection[str], state: Mapping[str, Any]) -> Iterator[str]:
+    """Yield what a run has not checked, whose clients went to the nodes `asked`."""
+    containers = containers_of(system)
+    if silent := [node for node in state if UNCHECKED in state[node]["0"] and node not in asked]:
+        yield (
+            f"nothing but exits and logs was checked of {', '.join(silent)}; "
+            "a healthcheck or a declared port would show whether a service works again"
+        )
+    if not asked:  # test commands may go anywhere
+        return
+    reached = [node for nodes in stores_of(system).values() for node in nodes]
+    groups = {*map(service_of, reached)}
+    others = [
+        node
+        for node, one in containers.items()
+        if not one.is_job and service_of(node) not in groups
+    ]
+    if others and reached and all("protocol" in containers[node].settings for node in reached):
+        yield (
+            f"no request went through your own code: clients speak only to {', '.join(reached)}, "
+            f"and not to {', '.join(others)}; see docs/compose.md"
+        )
+
+
+def how_to_separate(system: System, results: RunResult, history: Sequence[Operation]) -> str:
+    """Return the line that makes two stores of one, if its services differ without any fault."""
+    containers, stores = containers_of(system), stores_of(system)
+    faults_ns = (
+        one.time_ns for one in history if one.process == NEMESIS and one.f != AWAIT_SERVICE
+    )
+    calm_ns = min(faults_ns, default=inf) if fault_count(results) else inf
+    for name, checker in results.checkers.items():
+        if checker.valid is not False or stored_traits(name, checker).promise != "data":
+            continue
+        for found in map(Finding.of, checker.evidence):
+            ends_ns = (one.ended.time_ns for one in named_operations(found, history))
+            nodes = stores.get(found.store) or next(iter(stores.values()), ())
+            services = [*dict.fromkeys(containers[node].service for node in nodes)]
+            if len(services) > 1 and max(ends_ns, default=found.time_ns or inf) <= calm_ns:
+                return (
+                    f"{', '.join(services)} were checked as one store, and failed without any "
+                    f"fault. If {services[-1]} holds other data, add to its x-reprise "
+                    f"`store: {services[-1]}`"
+                )
+    return ""

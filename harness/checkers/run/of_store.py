@@ -1,0 +1,51 @@
+"""The checkers of a run with several stores: each judges the history of one.
+
+They are named like ``redis/linearizable``. So each store has its own ticks and causes, and what is
+accepted for a cache is not accepted for the database.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from harness.checkers.checker import Checker, Run, Verdict, check_safely
+from harness.checkers.traits import Tick, traits_of
+from harness.history.stores import StoreThreads
+
+_FACT_IN_TICK: Final = re.compile(r"(?<=\{)\w+")
+
+
+def fact_of(store: str, fact: str) -> str:
+    """Return the name that a fact, or an entry of it, has for one store."""
+    return re.sub(r"\W", "_", store) + "_" + fact
+
+
+class OfStore:
+    """Runs `checker` on the history of `store`, whose workload has `options`."""
+
+    def __init__(self, checker: Checker, store: StoreThreads, options: Mapping[str, Any]) -> None:
+        self._checker, self._store, self._options = checker, store, options
+        self.name = f"{store.name}/{checker.name}"
+        traits = traits_of(checker)
+        self.traits = replace(traits, ticks=tuple(map(self._own_tick, traits.ticks)))
+
+    def _own_tick(self, tick: Tick) -> Tick:
+        def with_own_facts(text: str) -> str:
+            return _FACT_IN_TICK.sub(lambda fact: fact_of(self._store.name, fact[0]), text)
+
+        words = f"{self._store.name}: {with_own_facts(tick.words)}"
+        return tick._replace(words=words, evidence=with_own_facts(tick.evidence))
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`."""
+        # Findings about data name positions. Other checkers would take a blank for a fault.
+        history = self._store.part_of(run.history, places=self.traits.promise == "data")
+        verdict = check_safely(self._checker, replace(run, history=history, options=self._options))
+        store = self._store.name
+        return replace(
+            verdict,
+            facts={fact_of(store, fact): value for fact, value in verdict.facts.items()},
+            evidence=[{**one, "checker": self.name, "store": store} for one in verdict.evidence],
+        )
