@@ -55,6 +55,22 @@ def test_an_example_is_valid_and_its_control_is_not(reprise, example, world):
         assert "byte for byte" in reprise("replay", re.findall(r"replay (\S+)", control)[0])
 
 
+@pytest.mark.parametrize("world", ["local", "sim", "docker"])
+def test_the_stack_is_valid_unless_its_job_is_not_idempotent(reprise, world):
+    """Its client is a file in Python, and its worker exits whenever a store is away."""
+    subprocess.run([EXAMPLES / "base-images.sh", "stack"], check=True)
+    words = ["search", "--system", EXAMPLES / "stack/compose.yaml", "--world", world, "--jobs", "1"]
+
+    safe = reprise(*words, "--seeds", "3")
+    control = reprise(*words, "--seeds", "3", IDEMPOTENT="no")
+
+    assert safe.startswith("VALID"), safe
+    assert control.startswith("INVALID"), control
+    assert "no-job-takes-effect-twice" in control
+    if world == "sim":
+        assert "byte for byte" in reprise("replay", re.findall(r"replay (\S+)", control)[0])
+
+
 def test_a_search_of_a_compose_file_finds_the_control(reprise, tmp_path):
     """This is the command of the README."""
     shutil.copytree(EXAMPLES / "etcd", tmp_path, dirs_exist_ok=True)

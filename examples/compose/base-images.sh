@@ -1,6 +1,7 @@
 #!/bin/sh
 # Makes the images on which the examples build, from programs of this machine, without a registry.
 # Needs Debian's etcd-server and redis-server. With arguments it makes one: NAME PROGRAM_OR_PATH...
+# `stack` makes that of the example stack, from postgresql, python3-psycopg2 and python3-redis too.
 set -eu
 
 image_of() {
@@ -28,7 +29,15 @@ image_of() {
 
 exec 9<"$0"
 flock 9 # a second image would take the name of the first
-if [ $# -gt 0 ]; then
+if [ "$*" = stack ]; then
+    pg=$(ls -d /usr/lib/postgresql/* | tail -1)
+    python=$(/usr/bin/python3 -c 'import os, psycopg2, redis, async_timeout, packaging
+for one in os, psycopg2, redis, async_timeout, packaging: print(os.path.dirname(one.__file__))')
+    image_of reprise-example-stack python3 $python redis-server redis-cli redis-check-aof \
+        sh chown grep locale mkdir rm sync /usr/share/zoneinfo/UTC "/usr/share/postgresql/${pg##*/}" \
+        "$pg/bin/postgres" "$pg/bin/initdb" "$pg/bin/pg_isready" \
+        "$pg/lib/plpgsql.so" "$pg/lib/dict_snowball.so"
+elif [ $# -gt 0 ]; then
     image_of "$@"
 else
     image_of reprise-example-etcd etcd

@@ -139,6 +139,8 @@ def steps_of_loss(found: Mapping[str, Any], history: Sequence[Operation]) -> lis
         return []
     last, (key, _) = lacking[-1], reads[lacking[-1]]
     for at in _completions(history, known[-1], history[last].f):
+        if "store" in found and history[at].node != history[last].node:
+            continue  # it may be a read of another store
         read = elements_of(history[at])
         if read and read[0] == key and found["element"] not in read[1]:
             return [*known, at]

@@ -1,0 +1,96 @@
+"""The verdict on compose files with several stores, or with an application, in simulation."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+ROOT = Path(__file__).parents[2]
+SERVER = "redis-server --protected-mode no"
+SAFE = {
+    "command": f"{SERVER} --appendonly yes --appendfsync always",
+    "x-reprise": {"protocol": "redis"},
+}
+SECOND = {"x-reprise": {"protocol": "redis", "store": "second"}}
+SCENARIO = """
+workload = "register+set"
+system = "./compose.yaml"
+world = "sim"
+rate = 40.0
+time_limit_s = 2.0
+options = {{ recovery_timeout_s = 2 }}
+
+[[faults]]
+f = "kill"
+targets = {targets}
+value = {{ duration_ns = 500_000_000 }}
+when = {{ kind = "at", time_s = 1.0 }}
+"""
+
+
+def reprise(folder: Path, *words) -> str:
+    done = subprocess.run(
+        [ROOT / "reprise", *words], cwd=folder, capture_output=True, text=True, check=False
+    )
+    return " ".join((done.stdout + done.stderr).split())
+
+
+@pytest.fixture
+def verdict(tmp_path, require):
+    require("compose", "resolves the files")
+    require("redis", "is the program of the images")
+    require("etcd", "is in an image of the examples")
+    subprocess.run([ROOT / "examples/compose/base-images.sh"], check=True)
+
+    def after_killing(*targets: str, **services) -> str:
+        named = {name: {"image": "reprise-example-redis", **one} for name, one in services.items()}
+        (tmp_path / "compose.yaml").write_text(json.dumps({"services": named}))
+        (tmp_path / "kill.toml").write_text(SCENARIO.format(targets=[*targets]))
+        return reprise(tmp_path, "run", "--scenario", "kill.toml")
+
+    return after_killing
+
+
+def test_a_valid_stack_has_ticks_and_a_history_for_each_store(verdict, tmp_path):
+    """Its worker ends with exit code 0 during the outage, and never opens the port it declares."""
+    script = "sleep 0.5; while redis-cli -h a ping >/dev/null; do sleep 0.2; done"
+    worker = {"command": ["sh", "-c", script], "restart": "always", "expose": [80]}
+
+    said = verdict("a", "b", a=SAFE, b=SAFE | SECOND, worker=worker)
+
+    assert said.startswith("VALID"), said
+    assert "✓ redis: acknowledged elements survived" in said
+    assert "✓ second: acknowledged elements survived" in said
+    assert "while a dependency was away" in said
+    assert "nothing but exits and logs was checked of worker" in said
+    assert "no request went through your own code" in said
+    part = next(tmp_path.glob("store/*/*/stores/second/history.jsonl"))
+    assert {json.loads(line).get("node") for line in part.read_text().splitlines()} == {None, "b"}
+    whole = part.parents[2] / part.name
+    assert "has several stores" in reprise(tmp_path, "check", whole, "--model", "set")
+
+
+def test_a_store_that_loses_data_and_a_stuck_application_are_both_named(verdict):
+    """The application has no health check, and the other store is not blamed."""
+    script = f"until mkdir /lock; do sleep 1; done; exec {SERVER}"
+    app = {"command": ["sh", "-c", script], "expose": [6379]}
+
+    said = verdict("b", "app", a=SAFE, b={"command": SERVER, **SECOND}, app=app)
+
+    assert said.startswith("INVALID"), said
+    assert "! second/" in said
+    assert "! redis/" not in said
+    assert "app does not serve again within 2 s after the last fault: its port 6379" in said
+
+
+def test_two_stores_that_are_taken_for_one_get_the_line_that_separates_them(verdict):
+    """They differ before the first fault."""
+    said = verdict("a", a=SAFE, b=SAFE)
+
+    assert said.startswith("INVALID"), said
+    assert "add to its x-reprise `store: b`" in said

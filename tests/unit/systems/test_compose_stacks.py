@@ -1,0 +1,136 @@
+"""A compose file with several stores and an application: its plan, and its verdict."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from cluster.node_names import name_services
+from cluster.systems.compose.composed import composed
+from cluster.systems.compose.left_out import without_left_out
+from cluster.systems.compose.reader import check, deployment_of
+from cluster.systems.services import methods_of_stores, named_groups, stores_of
+from cluster.worlds.tape import Tape
+from commands.campaign.systems.exit_rules import needs_of
+from commands.campaign.systems.plan import plan_system
+from harness.errors import UserMistake
+from harness.scenario import Scenario
+
+REDIS = {"image": "redis:7", "x-reprise": {"protocol": "redis"}}
+SQL = {"image": "postgres:16", "x-reprise": {"protocol": "postgresql"}}
+PATRONI = {
+    **{f"etcd{n}": {"image": "patroni", "command": f"etcd --name etcd{n}"} for n in (1, 2)},
+    "haproxy": {"image": "patroni", "command": "haproxy"},
+    **{f"patroni{n}": {"image": "patroni"} for n in (1, 2)},
+}
+
+
+@pytest.fixture(autouse=True)
+def _forget_the_groups():
+    yield
+    name_services({})
+
+
+def stack(services, **more):
+    services = {name: {"image": "shop", **keys} for name, keys in services.items()}
+    project = without_left_out({"services": services})
+    check(project)
+    usual = {"Entrypoint": ["/bin/sh", "/entrypoint.sh"]}
+    images = {name: {"Id": keys["image"], "Config": usual} for name, keys in services.items()}
+    kind = composed(deployment_of(project, images), Path("/project/compose.yaml"), **more)
+    name_services(named_groups(kind))
+    return kind()
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "are_alike"),
+    [
+        ("etcd --name a", "etcd --name b", True),
+        ("server /etc/primary.conf", "server /etc/replica.conf", True),
+        ("server node1", "sh -c 'sleep 5 && exec server node2'", True),
+        ("etcd --name a", "", False),
+        ("python3 -u web.py", "python3 -u worker.py", False),
+        ("redis-server a.conf", "redis-server b.conf --sentinel", False),
+    ],
+)
+def test_groups_follow_the_program(one, other, are_alike):
+    """Under earlier rules they follow the image, so that stored runs get the same faults."""
+    services = {"db": SQL, "a": {"command": one}, "b": {"command": other}}
+
+    assert (("a", "b") in named_groups(stack(services)).values()) == are_alike
+    assert ("a", "b") in named_groups(stack(services, as_stack=False)).values()
+
+
+@pytest.mark.parametrize(
+    ("services", "hint"),
+    [
+        (PATRONI, "to patroni1, patroni2 the line .*: postgresql}"),
+        ({"a": {"image": "redis"}, "b": {"image": "postgres"}}, "to b the line .*: postgresql}"),
+        ({"a": {"image": "postgres-exporter"}, "b": {"image": "valkey"}}, "to b .*: redis}"),
+        ({"app": {"scale": 3}, "b": {"image": "x", "ports": ["1:6379"]}}, "to b .*: redis}"),
+        ({"a": {}, "web": {"image": "x", "expose": [80]}}, "to web .*client.py, port: 80}"),
+    ],
+)
+def test_the_hint_names_the_database(services, hint):
+    """It is not misled by a larger group, or by a tool that is named after a database."""
+    with pytest.raises(ValueError, match=hint):
+        stack(services)
+
+
+def test_a_refusal_shows_the_line_that_leaves_the_service_out():
+    """With that line, nothing waits for it."""
+    services = {"db": {**SQL, "depends_on": ["agent"]}, "agent": {"privileged": True}}
+    with pytest.raises(ValueError, match=r"without agent, add to it .*\{leave_out: true\}"):
+        stack(services)
+
+    services["agent"]["x-reprise"] = {"leave_out": True}
+
+    [left] = stack(services).deployment.containers.values()
+    assert (left.service, left.depends_on) == ("db", {})
+
+
+def test_nodes_of_one_protocol_are_one_store_unless_the_file_says_otherwise():
+    """Their images may differ."""
+    cache = {"x-reprise": {"protocol": "redis", "store": "cache"}}
+    services = {"a": REDIS, "b": {**REDIS, "image": "valkey"}, "c": cache, "d": SQL}
+
+    assert stores_of(stack(services)) == {
+        "redis": ("a", "b"),
+        "cache": ("c",),
+        "postgresql": ("d",),
+    }
+    assert not stores_of(stack(services, as_stack=False))
+
+
+def test_each_store_runs_what_its_client_supports_under_its_own_promise():
+    """A workload that none supports is refused."""
+    cache = {"x-reprise": {"protocol": "redis", "promises": {"register": "durable"}}}
+    system = stack({"cache": cache, "db": SQL})
+    methods = methods_of_stores(
+        {"redis": ["read", "write"], "postgresql": ["read", "write", "txn"]}
+    )
+
+    def plan(workload):
+        scenario = Scenario(workload=workload, system="stack", world="local", nodes=1)
+        return plan_system(scenario, Tape(0), system, methods)
+
+    assert plan("register").promise == "redis: durable; postgresql: linearizable"
+    assert {*plan("append").test.client_nodes} == {"db"}
+    with pytest.raises(UserMistake, match="needs more methods"):
+        plan("register+queue")
+
+
+def test_a_restart_policy_excuses_exits_without_depends_on():
+    """But a database does not need its application, and without a policy nothing is excused."""
+    always = {"restart": "always"}
+    services = {
+        "db": {**SQL, **always, "environment": {"POSTGRES_DB": "web"}},
+        "mail": {"command": "mail", "expose": [25]},
+        "web": {**always, "command": "web", "expose": [80], "environment": {"URL": "sql://db/x"}},
+        "worker": {"command": "work", "deploy": {"restart_policy": {"condition": "any"}}},
+    }
+
+    needs = needs_of(stack(services), [*services])
+
+    assert needs == {"web": ["db"], "worker": ["db", "mail", "web"]}
