@@ -8,6 +8,8 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 
 from cluster.systems.compose.deployment import containers_of
+from cluster.systems.compose.left_out import how_to_leave_out
+from cluster.systems.services import has_client
 from cluster.systems.system import System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.entering import has_many_users
@@ -84,8 +86,8 @@ class FirstStart:
             if time.monotonic() > end_s:
                 name = asked[0][0]
                 raise WorldFailed(
-                    f"{name} was not ready after {self._timeout_s:g} s ({reasons[0]}). "
-                    + quoted_log(self._slots[name].host.log)
+                    f"{name} was not ready after {self._timeout_s:g} s ({reasons[0]})"
+                    f"{self._advice(name)}. " + quoted_log(self._slots[name].host.log)
                 )
             await asyncio.sleep(readiness.READY_INTERVAL_S)
 
@@ -103,6 +105,12 @@ class FirstStart:
         if _LOGIN_REFUSED.search(reason):
             self._note_refused_login(name, reason)
         return reason
+
+    def _advice(self, name: str) -> str:
+        """Return how to run without a node that does not start, unless clients need it."""
+        if has_client(type(self._slots[name].service)):
+            return ""
+        return f"; {how_to_leave_out(self._containers[name].service)}"
 
     def _note_refused_login(self, name: str, reason: str) -> None:
         """Raise WorldFailed if that lasts, and no job is left that could create the user."""
@@ -131,7 +139,8 @@ class FirstStart:
             container = self._containers[name]
             if not container.restarts or len(slot.incarnations) >= _STARTS_MAX:
                 raise WorldFailed(
-                    f"{name} ended with exit code {slot.exit_code} before the load began. "
+                    f"{name} ended with exit code {slot.exit_code} before the load began"
+                    f"{self._advice(name)}. "
                     + ("" if container.user or has_many_users() else _ONE_USER)
                     + quoted_log(slot.host.log)
                 )

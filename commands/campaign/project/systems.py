@@ -11,6 +11,7 @@ import os
 import re
 from abc import ABCMeta
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -45,6 +46,7 @@ _SUFFIXES = (".py", ".toml", *_YAML)
 _PYTHON = re.compile(
     rb"^(?:\xef\xbb\xbf)?(?:class \w+\(|import \w|from [\w.]+ import )", re.MULTILINE
 )
+_PYTHON_CLIENT = re.compile(rb"\bclient\W*: *[^\s\[]+\.py\b")
 _COMPOSE = re.compile(rb"^(?:\xef\xbb\xbf)?services:|^\s*\"services\"\s*:", re.MULTILINE)
 
 
@@ -84,6 +86,9 @@ def is_file(name: str, folder: Path = Path()) -> bool:
 
 def is_python_file(name: str) -> bool:
     """Return whether `name` may be a file with a client in Python, which runs in our process."""
+    if name.lower().endswith(_YAML):
+        with suppress(OSError):  # loading it reports that
+            return bool(_PYTHON_CLIENT.search(read_bytes(Path(name), BYTES_MAX)))
     return is_file(name) and not name.lower().endswith((".toml", *_YAML))
 
 
