@@ -93,6 +93,7 @@ _KEYS: Mapping[str, Rule] = {
     "command": _COMMAND,
     "client": _COMMAND,
     "protocol": _TEXT,
+    "login": _TEXTS,
     "environment": _TEXTS,
     **dict.fromkeys(
         ("prepare", "setup", "ready", "after_start", "repair", "remove_member", "add_member"),

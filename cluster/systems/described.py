@@ -16,8 +16,9 @@ from __future__ import annotations
 
 import asyncio
 import tomllib
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import aclosing
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+from operator import attrgetter
 from pathlib import Path
 from typing import Annotated, Any, TypeVar
 
@@ -28,35 +29,11 @@ from cluster.systems import maelstrom
 from cluster.systems.attributes import check_service_name, check_values
 from cluster.systems.dependency import dependency
 from cluster.systems.placeholders import filled, unknown_placeholders
+from cluster.systems.protocols import PROTOCOLS
+from cluster.systems.protocols.protocol import Protocol
+from cluster.systems.protocols.server import Server
 from cluster.systems.system import Node, Service, System
 from cluster.systems.weaknesses import OF_ANY_SERVICE
-
-
-def _etcd(node: Node, options: Mapping[str, Any]) -> Any:
-    from cluster.systems.etcd import Client  # noqa: PLC0415 - one protocol is used
-
-    return Client(node, value_bytes=options.get("value_bytes", 0))
-
-
-def _redis(node: Node, options: Mapping[str, Any], **login: str) -> Any:
-    from cluster.systems.redis_client import KeyValueClient  # noqa: PLC0415 - one protocol is used
-
-    return KeyValueClient(node, value_bytes=options.get("value_bytes", 0), login=login)
-
-
-def _postgresql(node: Node, _options: Mapping[str, Any], **login: Any) -> Any:
-    from cluster.systems.postgresql import Client  # noqa: PLC0415 - one protocol is used
-
-    return Client(node, **login)
-
-
-PROTOCOLS: Mapping[str, tuple[int, Callable[..., Any]]] = {
-    "maelstrom": (maelstrom.PORT, maelstrom.make_client),
-    "redis": (6379, _redis),
-    "postgresql": (5432, _postgresql),
-    "etcd": (2379, _etcd),
-}
-"""Protocol -> default port and client."""
 
 _MAELSTROM = "maelstrom"
 _FURTHER_PLACEHOLDERS = ("value_bytes", "slow", "rejoined", "member")
@@ -70,6 +47,7 @@ class ServiceDescription(msgspec.Struct, frozen=True, kw_only=True, forbid_unkno
 
     command: list[str]
     protocol: str = ""
+    login: dict[str, str] = {}
     client: list[str] = []
     nodes: int = 1
     port: int = 0
@@ -101,7 +79,7 @@ class Description(ServiceDescription, frozen=True, kw_only=True):
     add_member: list[list[str]] = []
     options: dict[str, _Value | Annotated[list[_Value], msgspec.Meta(min_length=1)]] = {}
     draws: dict[str, list[_Value]] = {}
-    maintenance: list[str] = []
+    maintenance: list[str] | None = None
     shares_data: list[str] = []
     workloads: list[str] = []
     promises: dict[str, str] = {}
@@ -109,7 +87,7 @@ class Description(ServiceDescription, frozen=True, kw_only=True):
     settle_s: float | None = None
     timeout_s: float = System.timeout_s
     final_timeout_s: float | None = None
-    ready_timeout_s: float = System.ready_timeout_s
+    ready_timeout_s: float | None = None
     recovery_timeout_s: float | None = None
     failover_timeout_s: float = System.failover_timeout_s
 
@@ -128,7 +106,18 @@ class DescribedService(Service):
 
     description: ServiceDescription
     here: Path
+    stated_protocol: Protocol | None = None
     known_weaknesses = OF_ANY_SERVICE
+    faults_in_searches: Sequence[str] = ()
+    """See `Shipped`."""
+
+    @property
+    def protocol_of_run(self) -> Protocol:
+        """The protocol of a service that has one, with the options of this run."""
+        assert self.stated_protocol is not None
+        return replace(
+            self.stated_protocol, options=self.options, value_bytes=self.value_bytes, slow=self.slow
+        )
 
     def prepare(self, node: Node) -> None:
         self._run(self.description.prepare, node)
@@ -147,13 +136,9 @@ class DescribedService(Service):
     async def setup(self, nodes: Sequence[Node]) -> None:
         """Let the protocol's client create what it needs; run the commands on the first node."""
         if self.description.protocol:
-            await self._set_up_protocol(nodes)
+            await self.protocol_of_run.setup(nodes)
         for command in self.description.setup:
             await asyncio.to_thread(nodes[0].run, self._filled(command, nodes[0]))
-
-    async def _set_up_protocol(self, nodes: Sequence[Node]) -> None:
-        async with aclosing(self._unconnected(nodes[0])) as client:
-            await client.setup()
 
     def _after_start(self, node: Node) -> None:
         self._run(self.description.after_start, node)
@@ -166,21 +151,6 @@ class DescribedService(Service):
 
     def _client(self, node: Node) -> Any:
         return self._filled(self.description.client, node)
-
-    async def _ready_by_protocol(self, node: Node) -> None:
-        """Connect, and read a key."""
-        async with aclosing(self._unconnected(node)) as client:
-            await client.ready()
-
-    async def _client_of_protocol(self, node: Node) -> Any:
-        client = self._unconnected(node)
-        await client.connect()
-        return client
-
-    def _unconnected(self, node: Node) -> Any:
-        return PROTOCOLS[self.description.protocol][1](
-            node, {**self.options, "value_bytes": self.value_bytes}
-        )
 
     def _run(self, commands: Sequence[Sequence[str]], node: Node) -> None:
         for command in commands:
@@ -210,10 +180,10 @@ class _Described(DescribedService, System):
             members[0].run(self._filled(command, node, member=members[0].address))
 
 
-def described(text: str, path: Path) -> type[System]:
+def described(text: str, path: Path, *, only_client: bool = False) -> type[System]:
     """Return the class for the description in `text`, which stands in the file `path`.
 
-    Raises ValueError for a mistake in it.
+    Raises ValueError for a mistake in it. See `Protocol` for `only_client`.
     """
     tables = tomllib.loads(text)
     if isinstance(keys := tables.get("system"), dict):
@@ -222,11 +192,19 @@ def described(text: str, path: Path) -> type[System]:
     found, here = file.system, path.absolute().parent
     if bool(found.client) == bool(found.protocol):
         raise ValueError("[system] needs a protocol or a client, and not both")
-    services = {name: _service(name, keys, found, here) for name, keys in file.services.items()}
-    fields = fields_of(found, here) | {"name": found.name or path.stem, "options": found.options}
-    same = ("promises", "source", "sizes", "draws", "maintenance", "shares_data", "workloads")
-    times = ("timeout_s", "ready_timeout_s", "failover_timeout_s")
-    fields |= {field: getattr(found, field) for field in (*same, *times)}
+    use = {"is_shared": bool(file.services), "only_client": only_client}
+    services = {
+        name: _service(name, keys, found, here, use) for name, keys in file.services.items()
+    }
+    fields = fields_of(found, here, _protocol_in_toml(found, use))
+    fields |= system_defaults(fields["stated_protocol"], services.values(), services.values())
+    fields |= {"name": found.name or path.stem, "options": found.options}
+    same = ("sizes", "draws", "shares_data", "workloads", "timeout_s", "failover_timeout_s")
+    fields |= {field: getattr(found, field) for field in same}
+    fields["promises"] = fields.get("promises", {}) | found.promises
+    fields["source"] = found.source or fields.get("source", "")
+    if found.faults is not None:
+        fields["faults_in_searches"] = ()
     fields["versions"] = {
         name: program.replace("{here}", str(here))
         if isinstance(program, str)
@@ -238,7 +216,8 @@ def described(text: str, path: Path) -> type[System]:
         fields = {"faults": usual.faults, "settle_s": usual.settle_s} | fields
         fields |= {"options": {**maelstrom.OPTIONS, **found.options}}
         fields |= {"promises": {**usual.promises, **found.promises}}
-    for field in ("settle_s", "final_timeout_s", "recovery_timeout_s"):
+    times = ("settle_s", "final_timeout_s", "ready_timeout_s", "recovery_timeout_s")
+    for field in ("maintenance", *times):
         if (given := getattr(found, field)) is not None:
             fields[field] = given
     if found.remove_member:
@@ -257,13 +236,16 @@ def described(text: str, path: Path) -> type[System]:
     return type("Described", (_Described,), fields)
 
 
-def _service(name: str, keys: Any, system: Description, here: Path) -> type[Service]:
+def _service(
+    name: str, keys: Any, system: Description, here: Path, use: Mapping[str, bool]
+) -> type[Service]:
     """Return the class for the table ``[services.NAME]``. Raises ValueError."""
     check_service_name(name, system.options)
     if isinstance(keys, str):
         return dependency(keys)
     try:
-        fields = fields_of(_service_description(keys), here)
+        found = _service_description(keys)
+        fields = fields_of(found, here, _protocol_in_toml(found, use))
     except ValueError as error:
         raise ValueError(f"[services.{name}]: {error}") from None
     return type("DescribedService", (DescribedService,), fields)
@@ -296,17 +278,78 @@ def _commands(found: ServiceDescription) -> list[list[str]]:
     return commands
 
 
-def fields_of(found: ServiceDescription, here: Path) -> dict[str, Any]:
+def protocol_named(name: str, login: Collection[str]) -> type[Protocol] | None:
+    """Return the protocol, if there is a `name`. Raises ValueError if it is unknown, or if it has
+    no use for one of these keys of a `login`.
+    """
+    if name and name not in PROTOCOLS:
+        raise ValueError(f"protocol: {name!r} is unknown; allowed: {', '.join(PROTOCOLS)}")
+    kind = PROTOCOLS.get(name)
+    for key in login:
+        if kind is None:
+            raise ValueError(f"{key} needs a protocol")
+        if key not in kind.login_keys:
+            allowed = ", ".join(kind.login_keys) or "nothing"
+            raise ValueError(f"the login of {name} has no {key!r}; allowed: {allowed}")
+    return kind
+
+
+def _protocol_in_toml(found: ServiceDescription, use: Mapping[str, Any]) -> Protocol | None:
+    kind = protocol_named(found.protocol, found.login)
+    server = Server(found.command, found.environment, found.image)
+    return kind(server, found.nodes, found.login, **use) if kind else None
+
+
+def system_defaults(
+    own: Protocol | None, services: Collection[type[Service]], of_store: Collection[type[Service]]
+) -> dict[str, Any]:
+    """Return what the protocols bring to the whole system, unless its file says otherwise.
+
+    `own` is that of its own nodes, and `of_store` are the `services` that may hold the same data.
+    """
+    protocols = [own, *(getattr(one, "stated_protocol", None) for one in services)]
+    shipped = [one.shipped for one in protocols if one and one.is_original]
+    found: dict[str, Any] = {}
+    if shipped:
+        found["ready_timeout_s"] = max(one.ready_timeout_s for one in shipped)
+    if stated := [one.recovery_timeout_s for one in shipped if one.recovery_timeout_s]:
+        found["recovery_timeout_s"] = max(*stated, found["ready_timeout_s"])
+    if own is None or not own.is_original:
+        return found
+    # A store has only the methods that all its clients have.
+    reached = [one for one in of_store if one.client is not Service.client]
+    others = [getattr(one, "stated_protocol", None) for one in reached]
+    if all(isinstance(one, type(own)) and one.is_original for one in others):
+        found["maintenance"] = own.maintenance()
+    if not services:  # the vendor promises nothing for other programs
+        found["source"] = own.shipped().source
+        found["faults_in_searches"] = getattr(own.shipped, "faults_in_searches", ())
+    return found
+
+
+def _fields_of_protocol(protocol: Protocol) -> dict[str, Any]:
+    fields: dict[str, Any] = {
+        name: property(attrgetter(f"protocol_of_run.{name}")) for name in protocol.hooks()
+    }
+    if protocol.is_original:
+        shipped = protocol.shipped()
+        fields["promises"] = {**shipped.promises}
+        fields["known_weaknesses"] = (*OF_ANY_SERVICE, *protocol.weaknesses())
+        if shipped.faults != System.faults:
+            fields["faults"] = shipped.faults
+    return fields
+
+
+def fields_of(found: ServiceDescription, here: Path, protocol: Protocol | None) -> dict[str, Any]:
     """Return the attributes and methods that systems and services have alike. Raises ValueError."""
-    if found.protocol and found.protocol not in PROTOCOLS:
-        known = ", ".join(PROTOCOLS)
-        raise ValueError(f"protocol: {found.protocol!r} is unknown; allowed: {known}")
     if not all(_commands(found)):
         raise ValueError("a command is empty")
     fields: dict[str, Any] = {
+        **(_fields_of_protocol(protocol) if protocol else {}),
+        "stated_protocol": protocol,
         "description": found,
         "here": here,
-        "port": found.port or (PROTOCOLS[found.protocol][0] if found.protocol else 0),
+        "port": found.port or (protocol.shipped.port if protocol else 0),
         "version": [word.replace("{here}", str(here)) for word in found.version],
     }
     same = (
@@ -323,8 +366,6 @@ def fields_of(found: ServiceDescription, here: Path) -> dict[str, Any]:
     )
     fields |= {name: value for name in same if (value := getattr(found, name)) is not None}
     methods = vars(DescribedService)
-    if found.protocol:
-        fields |= {"ready": methods["_ready_by_protocol"], "client": methods["_client_of_protocol"]}
     for name in ("client", "ready", "after_start", "repair"):
         if getattr(found, name):
             fields[name] = methods[f"_{name}"]

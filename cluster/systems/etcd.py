@@ -143,8 +143,19 @@ class Client:
     """Talks to one node. Writes return their revision."""
 
     def __init__(
-        self, node: Node, *, serializable: bool = False, value_bytes: int = 0, slow: bool = False
+        self,
+        node: Node,
+        *,
+        serializable: bool = False,
+        value_bytes: int = 0,
+        slow: bool = False,
+        prefix: str = "",
+        login: Mapping[str, str] = {},
     ) -> None:
+        """Its keys begin with `prefix`, which has no slash. `connect` uses the `login`."""
+        self._prefix = prefix
+        self._login = login
+        self._headers = ""
         self._node = node
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
         self._watcher = _Watcher(node)
@@ -154,10 +165,16 @@ class Client:
         self._guards = [always] * _BALLAST if slow else []
 
     async def connect(self) -> None:
-        """Do nothing: a request connects if it has to."""
+        """Log in, if there is a password. Otherwise a request connects when it has to."""
+        if "password" in self._login:
+            login = {"name": self._login.get("user", "root"), "password": self._login["password"]}
+            token = (await self.ask("auth/authenticate", login))["token"]
+            self._headers = f"\r\nAuthorization: {token}"
+            self._watcher.headers = self._headers
 
     async def ready(self) -> None:
         """Raise an exception if the node knows no leader."""
+        await self.connect()
         if not (await self.ask("maintenance/status", {})).get("leader"):
             raise ConnectionError("there is no leader")
 
@@ -181,7 +198,7 @@ class Client:
         reader, writer = self._streams
         text = json.dumps(body)
         head = f"POST /v3/{what} HTTP/1.1\r\nHost: etcd\r\nContent-Length: {len(text)}"
-        writer.write(f"{head}\r\n\r\n{text}".encode())
+        writer.write(f"{head}{self._headers}\r\n\r\n{text}".encode())
         async with asyncio.timeout(timeout_s):
             succeeded, answer = await _response(reader)
         if succeeded:
@@ -191,7 +208,7 @@ class Client:
 
     async def read(self, key: str) -> int | None:
         """Return the value of `key`."""
-        with decoding(await self.ask("kv/range", {"key": _text(key), **self._reads})) as answer:
+        with decoding(await self.ask("kv/range", {"key": self._key(key), **self._reads})) as answer:
             found = answer.get("kvs")
             return int(b64decode(found[0]["value"])) if found else None
 
@@ -208,7 +225,7 @@ class Client:
 
     async def delete(self, key: str) -> int | None:
         """Remove `key`; there is no new revision if it does not exist."""
-        with decoding(await self.ask("kv/deleterange", {"key": _text(key)})) as answer:
+        with decoding(await self.ask("kv/deleterange", {"key": self._key(key)})) as answer:
             return _revision(answer) if int(answer.get("deleted", 0)) else None
 
     async def add(self, element: int) -> int:
@@ -236,29 +253,34 @@ class Client:
 
     async def watch(self, prefix: str, after: int) -> Any:
         """Return the next changes after a revision, or up to which they were compacted."""
-        return await self._watcher.events(prefix, after)
+        events = await self._watcher.events(self._prefix + prefix, after)
+        if isinstance(events, dict):
+            return events
+        return [[at, key.removeprefix(self._prefix), value] for at, key, value in events]
 
     async def acquire(self) -> int:
         """Create the lock's key under a lease, as etcd's own locks do; its revision is
         the token.
         """
         try:
-            if (await self.ask("kv/range", {"key": _text("lock")})).get("kvs"):
+            if (await self.ask("kv/range", {"key": self._key("lock")})).get("kvs"):
                 raise Fail("the lock is held")
             with decoding(await self.ask("lease/grant", {"TTL": _LEASE_S})) as granted:
                 lease = granted["ID"]
         except RuntimeError as error:
             raise Fail(str(error)) from error
-        put = {"request_put": {"key": _text("lock"), "lease": lease}}
-        return _revision(await self._commit([put], _held_with(0)))
+        put = {"request_put": {"key": self._key("lock"), "lease": lease}}
+        return _revision(await self._commit([put], self._held_with(0)))
 
     async def release(self, token: int) -> None:
         """Give the lock back, if it is still held with `token`."""
-        await self._commit([{"request_delete_range": {"key": _text("lock")}}], _held_with(token))
+        await self._commit(
+            [{"request_delete_range": {"key": self._key("lock")}}], self._held_with(token)
+        )
 
     async def fenced_write(self, token: int, value: int) -> None:
         """Write what the lock protects, if it is still held with `token`."""
-        await self._commit([self._put("resource", value)], _held_with(token))
+        await self._commit([self._put("resource", value)], self._held_with(token))
 
     async def newest_revision(self) -> int:
         """Return the revision of the store."""
@@ -269,14 +291,23 @@ class Client:
         every = {"key": _text("\0"), "range_end": _text("\0"), "keys_only": self._value_bytes > 0}
         with decoding(await self.ask("kv/range", {**every, "serializable": True})) as answer:
             keys = {b64decode(one.pop("key")).decode(): one for one in answer.get("kvs", [])}
+        if self._prefix:  # an application may still write, and so raise the revision
+            return {key: one for key, one in keys.items() if key.startswith(self._prefix)}
         return {**keys, "revision": _revision(answer)}
+
+    def _key(self, name: str) -> str:
+        return _text(f"{self._prefix}{name}")
+
+    def _held_with(self, token: int) -> dict[str, Any]:
+        """Return the condition that the lock has `token`; 0: that it is free."""
+        return {"key": self._key("lock"), "target": "CREATE", "create_revision": token}
 
     def _put(self, key: str, value: int) -> dict[str, Any]:
         padded = str(value).ljust(self._value_bytes)
-        return {"request_put": {"key": _text(key), "value": _text(padded)}}
+        return {"request_put": {"key": self._key(key), "value": _text(padded)}}
 
     def _listing(self, folder: str) -> dict[str, Any]:
-        return {**_below(folder), **self._reads, "keys_only": True}
+        return {**_below(self._prefix + folder), **self._reads, "keys_only": True}
 
     async def _commit(self, requests: list[Any], *conditions: Any) -> Any:
         body = {"compare": [*self._guards, *conditions], "success": requests}
@@ -311,6 +342,7 @@ class _Watcher:
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
         self._place: tuple[str, int] | None = None
         self._unread = bytearray()
+        self.headers = ""
 
     def close(self) -> None:
         if self._streams is not None:
@@ -346,7 +378,8 @@ class _Watcher:
         keys = {"key": _text(prefix), "range_end": _text(end), "start_revision": after + 1}
         text = json.dumps({"create_request": keys})
         # With HTTP/1.0 the messages come as plain lines.
-        request = f"POST /v3/watch HTTP/1.0\r\nContent-Length: {len(text)}\r\n\r\n{text}"
+        start = f"POST /v3/watch HTTP/1.0{self.headers}"
+        request = f"{start}\r\nContent-Length: {len(text)}\r\n\r\n{text}"
         self._streams[1].write(request.encode())
         head = await self._streams[0].readuntil(b"\r\n\r\n")
         if head.split()[1] != b"200":
@@ -370,11 +403,6 @@ def _event(event: Any) -> list[Any]:
     pair = event["kv"]
     value = None if event.get("type") == "DELETE" else int(b64decode(pair["value"]))
     return [int(pair["mod_revision"]), b64decode(pair["key"]).decode(), value]
-
-
-def _held_with(token: int) -> dict[str, Any]:
-    """Return the condition that the lock has `token`; 0: that it is free."""
-    return {"key": _text("lock"), "target": "CREATE", "create_revision": token}
 
 
 async def _response(reader: asyncio.StreamReader) -> tuple[bool, Any]:

@@ -29,8 +29,11 @@ _TABLES = (
     "lists (k int primary key, v mediumtext not null)",
     "accounts (k varchar(255) primary key, v int not null)",
 )
-_ADD = "insert into accounts values (%s, %s) on duplicate key update v = v + values(v)"
-_APPEND = "insert into lists values (%s, %s) on duplicate key update v = concat(v, ',', values(v))"
+_ADD = "insert into {prefix}accounts values (%s, %s) on duplicate key update v = v + values(v)"
+_APPEND = (
+    "insert into {prefix}lists values (%s, %s) "
+    "on duplicate key update v = concat(v, ',', values(v))"
+)
 
 
 class MariaDB(Shipped):
@@ -105,6 +108,9 @@ def arguments(settings: Mapping[str, Any]) -> list[str]:
 class Client:
     """One connection. Its methods block; none is tried again."""
 
+    prefix = ""
+    """How the names of its tables begin."""
+
     def __init__(
         self, node: Node, database: str | None = "reprise", *, timeout_s: float = 3, **login: Any
     ) -> None:
@@ -117,25 +123,29 @@ class Client:
 
         self._database = database
         self._errors = pymysql.err.MySQLError
+        usual = {
+            "host": node.address,
+            "port": node.port,
+            "user": database or "root",
+            "ssl_disabled": True,  # else each connection loads all certificates, for 0.1 s
+            "connect_timeout": 2,
+        }
         self._connection = pymysql.connect(
-            **{"host": node.address, "port": node.port, "user": database or "root", **login},
-            database=database,
-            autocommit=True,
-            ssl_disabled=True,  # else each connection loads all certificates, for 0.1 s
-            connect_timeout=2,
-            read_timeout=timeout_s,
+            **(usual | login), database=database, autocommit=True, read_timeout=timeout_s
         )
 
     def close(self) -> None:
         """Close the connection."""
         self._connection.close()
 
-    def setup(self) -> None:
+    def setup(self, *, may_exist: bool = False) -> None:
         """Create the tables; without a database, in a new one with the name ``reprise``."""
+        condition = "if not exists " if may_exist else ""
         if self._database is None:
-            self.ask("create database reprise")
+            self.ask(f"create database {condition}reprise")
+        place = "" if self._database else "reprise."
         for table in _TABLES:
-            self.ask(f"create table {'' if self._database else 'reprise.'}{table}")
+            self.ask(f"create table {condition}{place}{self.prefix}{table}")
 
     def ask(self, statement: str, *arguments: Any) -> tuple[int, Sequence[Sequence[Any]]]:
         """Run a statement; return the number of rows that it changed, and those that it found."""
@@ -150,28 +160,33 @@ class Client:
                 raise BadReply(error, "PyMySQL cannot decode a row") from error
             raise
 
+    def _ask_ours(self, statement: str, *arguments: Any) -> tuple[int, Sequence[Sequence[Any]]]:
+        return self.ask(statement.replace("{prefix}", self.prefix), *arguments)
+
     def read(self, key: str) -> int | None:
         """Return the value of `key`."""
-        _, found = self.ask("select v from registers where k = %s", key)
+        _, found = self._ask_ours("select v from {prefix}registers where k = %s", key)
         return found[0][0] if found else None
 
     def write(self, key: str, value: int) -> None:
         """Set `key`."""
-        self.ask("replace into registers values (%s, %s)", key, value)
+        self._ask_ours("replace into {prefix}registers values (%s, %s)", key, value)
 
     def cas(self, key: str, old: int, new: int) -> None:
         """Replace `old` by `new`."""
-        changed, _ = self.ask("update registers set v = %s where k = %s and v = %s", new, key, old)
+        changed, _ = self._ask_ours(
+            "update {prefix}registers set v = %s where k = %s and v = %s", new, key, old
+        )
         if not changed:
             raise Fail("another value was found")
 
     def add(self, element: int) -> None:
         """Add an element to the set."""
-        self.ask("insert into elements values (%s)", element)
+        self._ask_ours("insert into {prefix}elements values (%s)", element)
 
     def elements(self) -> list[int]:
         """Return the set."""
-        return [row[0] for row in self.ask("select v from elements")[1]]
+        return [row[0] for row in self._ask_ours("select v from {prefix}elements")[1]]
 
     def txn(self, operations: list[list[Any]]) -> list[list[Any]]:
         """Read and append to lists in one transaction."""
@@ -180,12 +195,12 @@ class Client:
         try:
             for f, key, value in operations:
                 if f == "r":
-                    _, found = self.ask("select v from lists where k = %s", key)
+                    _, found = self._ask_ours("select v from {prefix}lists where k = %s", key)
                     with decoding(found):
                         elements = [int(one) for one in found[0][0].split(",")] if found else []
                     done.append([f, key, elements])
                 else:
-                    self.ask(_APPEND, key, str(value))
+                    self._ask_ours(_APPEND, key, str(value))
                     done.append([f, key, value])
             self.ask("commit")
         except Fail:
@@ -198,7 +213,7 @@ class Client:
         self.ask("begin")
         try:
             for account, change in sorted([(source, -amount), (target, amount)]):
-                self.ask(_ADD, account, change)
+                self._ask_ours(_ADD, account, change)
             self.ask("commit")
         except Fail:
             self.ask("rollback")
@@ -206,7 +221,7 @@ class Client:
 
     def balances(self) -> dict[str, int]:
         """Return all balances."""
-        return {row[0]: row[1] for row in self.ask("select k, v from accounts")[1]}
+        return {row[0]: row[1] for row in self._ask_ours("select k, v from {prefix}accounts")[1]}
 
 
 _DEFINITE = {

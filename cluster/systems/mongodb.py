@@ -57,17 +57,14 @@ class MongoDB(Shipped):
 
     async def ready(self, node: Node) -> None:
         """Return if the member knows a primary, or waits for `setup`."""
-        state = await _state(node)
+        state = await state_of(node)
         if not state.get("isreplicaset") and not state.get("primary"):
             raise ConnectionError("it knows no primary")
 
     async def setup(self, nodes: Sequence[Node]) -> None:
-        members = [{"_id": one.number, "host": f"{one.address}:{one.port}"} for one in nodes]
-        settings = {"electionTimeoutMillis": 2000, "heartbeatIntervalMillis": 500}
         client = Client()
         await client.connect(nodes[0])
-        wanted = {"_id": "reprise", "members": members, "settings": settings}
-        await client.ask({"replSetInitiate": wanted}, database="admin")
+        await client.initiate("reprise", nodes)
         client.close()
         for node in nodes:
             await _until_elected(node)
@@ -87,7 +84,7 @@ class MongoDB(Shipped):
         return client
 
 
-async def _state(node: Node) -> dict[str, Any]:
+async def state_of(node: Node) -> dict[str, Any]:
     """Return what a member says about itself and the primary."""
     client = Client()
     await client.connect(node)
@@ -98,7 +95,7 @@ async def _state(node: Node) -> dict[str, Any]:
 async def _until_elected(node: Node) -> None:
     """Wait until `node` knows a primary, or takes writes itself. Raises TimeoutError."""
     for _ in range(_ELECTION_TRIES):
-        state = await _state(node)
+        state = await state_of(node)
         if state["isWritablePrimary"] or state.get("primary") not in (None, state.get("me")):
             return
         await asyncio.sleep(0.1)
@@ -107,7 +104,7 @@ async def _until_elected(node: Node) -> None:
 
 async def _primary(node: Node) -> Node:
     """Return the primary that `node` knows."""
-    found = (await _state(node)).get("primary", "")
+    found = (await state_of(node)).get("primary", "")
     for one in node.nodes:
         if found == f"{one.address}:{one.port}":
             return one
@@ -116,6 +113,10 @@ async def _primary(node: Node) -> Node:
 
 class Client:
     """A connection to one member, or to the primary."""
+
+    database = "reprise"
+    prefix = ""
+    """How the names of its collections begin."""
 
     def __init__(
         self, acknowledged_by: str | int = "majority", *, member: Node | None = None
@@ -137,11 +138,11 @@ class Client:
         """Close the connection."""
         self._writer.close()
 
-    async def ask(self, command: dict[str, Any], database: str = "reprise") -> dict[str, Any]:
+    async def ask(self, command: dict[str, Any], database: str = "") -> dict[str, Any]:
         """Send a command and return the reply. Raises Fail if it certainly had no effect."""
         if self._deposed and self._member is not None:
             await self._follow(self._member)
-        body = _document({**command, "$db": database})
+        body = _document({**command, "$db": database or self.database})
         self._writer.write(pack("<iiiiIB", _HEADER_BYTES + len(body), 1, 0, _OP_MSG, 0, 0) + body)
         header = await self._reader.readexactly(_HEADER_BYTES)
         content = await self._reader.readexactly(unpack_from("<i", header)[0] - _HEADER_BYTES)
@@ -155,6 +156,13 @@ class Client:
             raise RuntimeError(str(reply))
         return reply
 
+    async def initiate(self, name: str, nodes: Sequence[Node]) -> None:
+        """Make a replica set of `nodes`."""
+        members = [{"_id": one.number, "host": f"{one.address}:{one.port}"} for one in nodes]
+        settings = {"electionTimeoutMillis": 2000, "heartbeatIntervalMillis": 500}
+        wanted = {"_id": name, "members": members, "settings": settings}
+        await self.ask({"replSetInitiate": wanted}, database="admin")
+
     async def _follow(self, member: Node) -> None:
         """Connect to the new primary. Raises Fail if there is none yet."""
         try:
@@ -167,7 +175,7 @@ class Client:
 
     async def read(self, key: str) -> int | None:
         """Return the value of `key`."""
-        query = {"find": "registers", "filter": {"_id": key}, "maxTimeMS": 1500}
+        query = {"find": f"{self.prefix}registers", "filter": {"_id": key}, "maxTimeMS": 1500}
         found = await self.ask({**query, "readConcern": {"level": "linearizable"}})
         return next(iter(_batch(found, "v")), None)
 
@@ -182,7 +190,7 @@ class Client:
 
     async def add(self, element: int) -> None:
         """Add an element to the set."""
-        inserted = {"insert": "elements", "documents": [{"_id": element}]}
+        inserted = {"insert": f"{self.prefix}elements", "documents": [{"_id": element}]}
         await self.ask({**inserted, "writeConcern": self._concern})
 
     async def elements(self) -> list[int]:
@@ -192,12 +200,18 @@ class Client:
         """
         change = {"q": {"_id": 0}, "u": {"$inc": {"reads": 1}}, "upsert": True}
         majority = {"w": "majority", "j": True}
-        await self.ask({"update": "barrier", "updates": [change], "writeConcern": majority})
-        query = {"find": "elements", "batchSize": 1_000_000, "readConcern": {"level": "majority"}}
+        await self.ask(
+            {"update": f"{self.prefix}barrier", "updates": [change], "writeConcern": majority}
+        )
+        query = {
+            "find": f"{self.prefix}elements",
+            "batchSize": 1_000_000,
+            "readConcern": {"level": "majority"},
+        }
         reply = await self.ask(query)
         found = _batch(reply, "_id")
         while cursor := _cursor(reply):
-            reply = await self.ask({"getMore": cursor, "collection": "elements"})
+            reply = await self.ask({"getMore": cursor, "collection": f"{self.prefix}elements"})
             found += _batch(reply, "_id", "nextBatch")
         return found
 
@@ -213,8 +227,8 @@ class Client:
         done: list[list[Any]] = []
         for f, key, value in operations:
             push = {"q": {"_id": key}, "u": {"$push": {"v": value}}, "upsert": True}
-            read = {"find": "lists", "filter": {"_id": key}}
-            command = read if f == "r" else {"update": "lists", "updates": [push]}
+            read = {"find": f"{self.prefix}lists", "filter": {"_id": key}}
+            command = read if f == "r" else {"update": f"{self.prefix}lists", "updates": [push]}
             try:
                 reply = await self.ask({**command, **inside, **({} if done else first)})
             except RuntimeError as error:  # it is never committed
@@ -236,7 +250,11 @@ class Client:
     async def _update(self, query: dict[str, Any], value: int, *, upsert: bool) -> int:
         """Return how many documents matched."""
         change = {"q": query, "u": {"$set": {"v": value}}, "upsert": upsert}
-        changed = {"update": "registers", "updates": [change], "writeConcern": self._concern}
+        changed = {
+            "update": f"{self.prefix}registers",
+            "updates": [change],
+            "writeConcern": self._concern,
+        }
         with decoding(await self.ask(changed)) as reply:
             return int(reply["n"])
 
@@ -269,8 +287,9 @@ def _element(name: bytes, value: Any) -> bytes:
     if isinstance(value, str):
         text = value.encode() + b"\0"
         return b"\x02" + name + pack("<i", len(text)) + text
-    if isinstance(value, UUID):
-        return b"\x05" + name + pack("<iB", 16, 4) + value.bytes
+    if isinstance(value, UUID | bytes):
+        subtype, content = (4, value.bytes) if isinstance(value, UUID) else (0, value)
+        return b"\x05" + name + pack("<iB", len(content), subtype) + content
     if isinstance(value, dict):
         return b"\x03" + name + _document(value)
     return b"\x04" + name + _document({str(place): one for place, one in enumerate(value)})

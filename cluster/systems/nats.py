@@ -16,9 +16,8 @@ from cluster.systems.replies import BadReply, decoding
 from cluster.systems.shipped import Shipped, named_by_most, quoted
 from cluster.systems.system import Node
 
-_STREAM = "elements"
-_MARK = f"{_STREAM}.read"
-"""The subject of the message that each read publishes first."""
+_MARK = "read"
+"""How the subject ends of the message that each read publishes first."""
 _SERVER = """
 server_name: {name}
 listen: "{address}:{port}"
@@ -74,22 +73,11 @@ class Nats(Shipped):
 
     async def _leader(self, node: Node) -> str:
         async with aclosing(await self.client(node)) as client:
-            return str((await client.stream.stream_info(_STREAM)).cluster.leader or "")
+            return await client.leader()
 
     async def setup(self, nodes: Sequence[Node]) -> None:
-        """Create the stream. The leader refuses until it has heard of enough servers."""
-        from nats.js.errors import APIError  # noqa: PLC0415 - an extra
-
-        subjects, replicas = [f"{_STREAM}.*"], min(5, len(nodes))
-        client = await self.client(nodes[0])
-        async with aclosing(client), asyncio.timeout(self.ready_timeout_s):
-            while True:
-                with suppress(APIError, TimeoutError):
-                    await client.stream.add_stream(
-                        name=_STREAM, subjects=subjects, num_replicas=replicas
-                    )
-                    return
-                await asyncio.sleep(0.1)
+        async with aclosing(await self.client(nodes[0])) as client:
+            await client.setup(len(nodes), self.ready_timeout_s)
 
     async def client(self, node: Node) -> Client:
         client = Client(self.value_bytes)
@@ -100,6 +88,8 @@ class Nats(Shipped):
 class Client:
     """One connection, which is not made again."""
 
+    stream_name = "elements"
+
     def __init__(self, value_bytes: int = 0) -> None:
         import nats.aio.client  # noqa: PLC0415 - an extra
 
@@ -107,24 +97,46 @@ class Client:
         self._connection = nats.aio.client.Client()
         self.stream: Any = self._connection.jetstream()
 
-    async def connect(self, node: Node) -> None:
+    async def connect(self, node: Node, **login: Any) -> None:
         """Connect to one server, and to no other that it names."""
         await self._connection.connect(
-            f"nats://{node.address}:{node.port}", allow_reconnect=False, error_cb=_ignore
+            f"nats://{node.address}:{node.port}", allow_reconnect=False, error_cb=_ignore, **login
         )
 
     async def aclose(self) -> None:
         """Close the connection."""
         await self._connection.close()
 
+    async def setup(self, servers: int, timeout_s: float) -> None:
+        """Create the stream. The leader refuses until it has heard of enough servers."""
+        from nats.js.errors import APIError  # noqa: PLC0415 - an extra
+
+        subjects, replicas = [f"{self.stream_name}.*"], min(5, servers)
+        async with asyncio.timeout(timeout_s):
+            while True:
+                with suppress(APIError, TimeoutError):
+                    await self.stream.add_stream(
+                        name=self.stream_name, subjects=subjects, num_replicas=replicas
+                    )
+                    return
+                await asyncio.sleep(0.1)
+
+    def greeting(self) -> dict[str, Any]:
+        """Return what the server has said about itself."""
+        return self._connection._server_info  # noqa: SLF001 - nats-py offers only its version
+
+    async def leader(self) -> str:
+        """Return the name of the server that leads the stream, or ``""``."""
+        return str((await self.stream.stream_info(self.stream_name)).cluster.leader or "")
+
     async def add(self, element: int) -> int:
         """Publish the element under a subject of its own; return the number of the message."""
         content = str(element).ljust(self._value_bytes).encode()
-        return await self._publish(f"{_STREAM}.{element}", content)
+        return await self._publish(f"{self.stream_name}.{element}", content)
 
     async def newest_revision(self) -> int:
         """Publish a message that is no element, and return its number."""
-        return await self._publish(_MARK, b"")
+        return await self._publish(f"{self.stream_name}.{_MARK}", b"")
 
     async def elements(self) -> list[int]:
         """Return the set as a consumer gets it.
@@ -133,11 +145,13 @@ class Client:
         published first.
         """
         newest, reached, found = await self.newest_revision(), 0, []
-        source = await self.stream.subscribe(f"{_STREAM}.*", stream=_STREAM, ordered_consumer=True)
+        source = await self.stream.subscribe(
+            f"{self.stream_name}.*", stream=self.stream_name, ordered_consumer=True
+        )
         while reached < newest:
             message = await source.next_msg(timeout=None)
             reached = message.metadata.sequence.stream
-            if message.subject != _MARK:
+            if message.subject != f"{self.stream_name}.{_MARK}":
                 element = message.subject.rpartition(".")[2]
                 if message.data.rstrip() != element.encode():
                     raise BadReply(message.data, f"it is the content of {message.subject}")
@@ -148,11 +162,11 @@ class Client:
 
     async def hand_over(self) -> None:
         """Let another server lead the stream."""
-        await self._connection.request(f"$JS.API.STREAM.LEADER.STEPDOWN.{_STREAM}", b"")
+        await self._connection.request(f"$JS.API.STREAM.LEADER.STEPDOWN.{self.stream_name}", b"")
 
     async def _publish(self, subject: str, content: bytes) -> int:
         try:
-            acknowledgement = await self.stream.publish(subject, content, stream=_STREAM)
+            acknowledgement = await self.stream.publish(subject, content, stream=self.stream_name)
         except JSONDecodeError as error:
             if not error.doc:  # an error may be only a status in the header
                 raise

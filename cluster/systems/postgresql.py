@@ -22,22 +22,27 @@ _PROMISES = {
 """Isolation level -> what the documentation promises for it."""
 
 _TABLES = """
-create table if not exists registers (k text primary key, v int);
-create table if not exists elements (v int primary key);
-create table if not exists lists (k int primary key, v int[] not null);
-create table if not exists accounts (k text primary key, v int not null);
+create table if not exists {prefix}registers (k text primary key, v int);
+create table if not exists {prefix}elements (v int primary key);
+create table if not exists {prefix}lists (k int primary key, v int[] not null);
+create table if not exists {prefix}accounts (k text primary key, v int not null);
 """
+_ALL_TABLES = "{prefix}registers, {prefix}elements, {prefix}lists, {prefix}accounts"
 _PADDING = """
 alter table {table} add column padding text default repeat('x', {size});
 alter table {table} alter column padding set storage external;
 """
 _TIMELINE = "select left(pg_walfile_name(pg_current_wal_lsn()), 8) where not pg_is_in_recovery()"
-_READ = "select v from lists where k = $1"
+_READ = "select v from {prefix}lists where k = $1"
 _APPEND = (
-    "insert into lists values ($1, $2) on conflict (k) do update set v = lists.v || excluded.v"
+    "insert into {prefix}lists values ($1, $2) "
+    "on conflict (k) do update set v = {prefix}lists.v || excluded.v"
 )
-_BALANCE = "select v from accounts where k = $1"
-_SET_BALANCE = "insert into accounts values ($1, $2) on conflict (k) do update set v = excluded.v"
+_BALANCE = "select v from {prefix}accounts where k = $1"
+_SET_BALANCE = (
+    "insert into {prefix}accounts values ($1, $2) on conflict (k) do update set v = excluded.v"
+)
+_ADD_TO_BALANCE = _SET_BALANCE + " + {prefix}accounts.v"
 
 
 _PREPARE = """
@@ -131,6 +136,9 @@ class PostgreSQL(Shipped):
 class Client:
     """One connection. Serialization failures and deadlocks are definite failures."""
 
+    prefix = ""
+    """How the names of its tables begin."""
+
     def __init__(
         self,
         node: Node,
@@ -178,9 +186,11 @@ class Client:
     async def setup(self, value_bytes: int = 0) -> None:
         """Create the tables, whose rows are padded by `value_bytes`."""
         await self.connect()
-        await self._connection.execute(_TABLES)
+        await self._connection.execute(self._named(_TABLES))
         for table in ("registers", "elements", "lists", "accounts") if value_bytes else ():
-            await self._connection.execute(_PADDING.format(table=table, size=value_bytes))
+            await self._connection.execute(
+                _PADDING.format(table=self.prefix + table, size=value_bytes)
+            )
 
     async def checkpoint(self) -> None:
         """Write all changed pages, and remove old files of the log."""
@@ -188,36 +198,37 @@ class Client:
 
     async def vacuum(self) -> None:
         """Remove old versions of rows."""
-        await self._ask("execute", "vacuum freeze registers, elements, lists, accounts")
+        await self._ask("execute", "vacuum freeze " + _ALL_TABLES)
 
     async def rewrite(self) -> None:
         """Write the tables anew."""
-        await self._ask("execute", "vacuum full registers, elements, lists, accounts")
+        await self._ask("execute", "vacuum full " + _ALL_TABLES)
 
     async def read(self, key: str) -> int | None:
         """Return the value of `key`."""
-        return await self._ask("fetchval", "select v from registers where k = $1", key)  # type: ignore[no-any-return]
+        return await self._ask("fetchval", "select v from {prefix}registers where k = $1", key)  # type: ignore[no-any-return]
 
     async def write(self, key: str, value: int) -> None:
         """Set `key`."""
         insert = (
-            "insert into registers values ($1, $2) on conflict (k) do update set v = excluded.v"
+            "insert into {prefix}registers values ($1, $2) "
+            "on conflict (k) do update set v = excluded.v"
         )
         await self._ask("execute", insert, key, value)
 
     async def cas(self, key: str, old: int, new: int) -> None:
         """Replace `old` by `new`."""
-        update = "update registers set v = $3 where k = $1 and v = $2"
+        update = "update {prefix}registers set v = $3 where k = $1 and v = $2"
         if await self._ask("execute", update, key, old, new) != "UPDATE 1":
             raise Fail("another value was found")
 
     async def add(self, element: int) -> None:
         """Add an element to the set."""
-        await self._ask("execute", "insert into elements values ($1)", element)
+        await self._ask("execute", "insert into {prefix}elements values ($1)", element)
 
     async def elements(self) -> list[int]:
         """Return the set."""
-        return [row[0] for row in await self._ask("fetch", "select v from elements")]
+        return [row[0] for row in await self._ask("fetch", "select v from {prefix}elements")]
 
     async def txn(self, operations: list[list[Any]]) -> list[list[Any]]:
         """Read and append to lists in one transaction."""
@@ -228,9 +239,10 @@ class Client:
                     if self._slow:
                         await self._connection.execute("select pg_sleep(0.002)")
                     if f == "r":
-                        done.append([f, key, await self._connection.fetchval(_READ, key) or []])
+                        found = await self._connection.fetchval(self._named(_READ), key)
+                        done.append([f, key, found or []])
                     else:
-                        await self._connection.execute(_APPEND, key, [value])
+                        await self._connection.execute(self._named(_APPEND), key, [value])
                         done.append([f, key, value])
         except Exception as error:
             raise _classified(error) from error
@@ -245,23 +257,30 @@ class Client:
                 for account, change in sorted([(source, -amount), (target, amount)]):
                     if self._isolation == "read committed":
                         await self._connection.execute(
-                            f"{_SET_BALANCE} + accounts.v", account, change
+                            self._named(_ADD_TO_BALANCE), account, change
                         )
                     else:
-                        balance = await self._connection.fetchval(_BALANCE, account) or 0
+                        balance = (
+                            await self._connection.fetchval(self._named(_BALANCE), account) or 0
+                        )
                         with decoding(balance):
                             balance += change
-                        await self._connection.execute(_SET_BALANCE, account, balance)
+                        await self._connection.execute(self._named(_SET_BALANCE), account, balance)
         except Exception as error:
             raise _classified(error) from error
 
     async def balances(self) -> dict[str, int]:
         """Return all balances."""
-        return {row[0]: row[1] for row in await self._ask("fetch", "select k, v from accounts")}
+        return {
+            row[0]: row[1] for row in await self._ask("fetch", "select k, v from {prefix}accounts")
+        }
+
+    def _named(self, query: str) -> str:
+        return query.replace("{prefix}", self.prefix)
 
     async def _ask(self, method: str, query: str, *arguments: Any) -> Any:
         try:
-            return await getattr(self._connection, method)(query, *arguments)
+            return await getattr(self._connection, method)(self._named(query), *arguments)
         except Exception as error:
             raise _classified(error) from error
 

@@ -11,12 +11,14 @@ import shutil
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing, suppress
 from pathlib import Path
+from urllib.parse import quote
 
 from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
 
 _QUEUE = "reprise"
+_GUEST = "guest"
 _WRAPPER = "/usr/sbin/rabbitmq-server"
 """Debian's command changes the user and writes the log elsewhere."""
 _SERVER = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")
@@ -107,11 +109,24 @@ class RabbitMQ(Shipped):
 class Client:
     """One connection with one channel."""
 
-    async def connect(self, node: Node, *, confirms: bool) -> None:
-        """Connect. With `confirms` an enqueue waits until the queue has the message."""
+    async def connect(
+        self,
+        node: Node,
+        *,
+        confirms: bool,
+        user: str = _GUEST,
+        password: str = _GUEST,
+        database: str = "",
+    ) -> None:
+        """Connect. With `confirms` an enqueue waits until the queue has the message.
+
+        `database` is the virtual host.
+        """
         import aiormq  # noqa: PLC0415 - an extra
 
-        self._connection = await aiormq.connect(f"amqp://{node.address}:{node.port}")
+        login = f"{quote(user, safe='')}:{quote(password, safe='')}"
+        url = f"amqp://{login}@{node.address}:{node.port}/{quote(database, safe='')}"
+        self._connection = await aiormq.connect(url)
         self._channel = await self._connection.channel(publisher_confirms=confirms)
 
     async def aclose(self) -> None:

@@ -18,7 +18,7 @@ if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2])
 return 1
 """
-_REPAIR = """
+REPAIR = """
 set -e
 cd "$1/appendonlydir"
 while read -r _ name _; do newest=$name; done < appendonly.aof.manifest
@@ -63,7 +63,7 @@ class Redis(Shipped):
 
     def repair(self, node: Node) -> None:
         """Cut the log at its first bad byte, as the server's message advises."""
-        node.run(["sh", "-c", _REPAIR, self._check_aof, str(node.data)])
+        node.run(["sh", "-c", REPAIR, self._check_aof, str(node.data)])
 
     async def ready(self, node: Node) -> None:
         async with aclosing(Client(node)) as client:
@@ -80,34 +80,36 @@ class Client(KeyValueClient):
 
     async def cas(self, key: str, old: Any, new: Any) -> None:
         """Replace `old` by `new`."""
-        if not await self.ask("EVAL", _CAS, 1, key, self._stored(old), self._stored(new)):
+        if not await self.ask(
+            "EVAL", _CAS, 1, self._key(key), self._stored(old), self._stored(new)
+        ):
             raise Fail("another value was found")
 
     async def add(self, element: int) -> None:
         """Add an element to the set."""
-        await self.ask("SADD", "elements", element)
+        await self.ask("SADD", self._key("elements"), element)
 
     async def elements(self) -> list[int]:
         """Return the set."""
-        with decoding(await self.ask("SMEMBERS", "elements")) as elements:
+        with decoding(await self.ask("SMEMBERS", self._key("elements"))) as elements:
             return _numbers(elements)
 
     async def increment(self, amount: int) -> None:
         """Increase the counter."""
-        await self.ask("INCRBY", "counter", amount)
+        await self.ask("INCRBY", self._key("counter"), amount)
 
     async def count(self) -> int:
         """Return the counter."""
-        with decoding(await self.ask("GET", "counter")) as count:
+        with decoding(await self.ask("GET", self._key("counter"))) as count:
             return 0 if count is None else int(count)
 
     async def enqueue(self, element: int) -> None:
         """Add an element to the end of the queue."""
-        await self.ask("RPUSH", "queue", element)
+        await self.ask("RPUSH", self._key("queue"), element)
 
     async def dequeue(self) -> int | None:
         """Remove and return the first element of the queue; None if there is none."""
-        with decoding(await self.ask("LPOP", "queue")) as element:
+        with decoding(await self.ask("LPOP", self._key("queue"))) as element:
             return None if element is None else int(element)
 
     async def rewrite_log(self) -> None:
@@ -117,7 +119,7 @@ class Client(KeyValueClient):
     async def txn(self, operations: list[list[Any]]) -> list[list[Any]]:
         """Read and append to lists in one transaction."""
         commands = [
-            ("LRANGE", key, 0, -1) if f == "r" else ("RPUSH", key, value)
+            ("LRANGE", self._key(key), 0, -1) if f == "r" else ("RPUSH", self._key(key), value)
             for f, key, value in operations
         ]
         replies = await self.ask_at_once([("MULTI",), *commands, ("EXEC",)])

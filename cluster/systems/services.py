@@ -69,6 +69,18 @@ def tells_leader(kind: type[Service]) -> bool:
     return kind.leader is not Service.leader
 
 
+def is_only_yaml(kind: type[System]) -> bool:
+    """Return whether a system is a compose file alone, which has no attributes and no methods."""
+    return bool(containers_of(kind)) and not kind.compose
+
+
+def without_a_leader(kind: type[System]) -> str:
+    """Return what to do about a fault that aims at a leader whom nobody tells."""
+    if is_only_yaml(kind):
+        return "name a node, or a protocol that tells the leader (docs/protocols.md)"
+    return "give it the method leader(nodes) in Python, or name a node"
+
+
 def client_nodes(system: System, own: int) -> tuple[str, ...]:
     """Return those of `all_nodes` to which clients go."""
     left_out = getattr(system, "nodes_without_clients", ())

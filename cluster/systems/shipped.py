@@ -13,7 +13,8 @@ from typing import Any, ClassVar
 
 from cluster.systems.system import Node, System
 
-_ANSWER_S = 0.4
+ANSWER_S = 0.4
+"""How long a node may take to tell who leads."""
 
 
 class Shipped(System):
@@ -56,7 +57,7 @@ async def named_by_most(ask: Callable[[Node], Awaitable[str]], nodes: Sequence[N
     """Ask all nodes who leads, and return the most frequent name among those that know one soon."""
 
     async def soon(node: Node) -> str:
-        async with asyncio.timeout(_ANSWER_S):
+        async with asyncio.timeout(ANSWER_S):
             return await ask(node)
 
     answers = await asyncio.gather(*map(soon, nodes), return_exceptions=True)

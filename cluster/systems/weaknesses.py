@@ -19,12 +19,13 @@ REDIS_TORN_TRANSACTION: Final = Weakness(
     "later writes (Valkey #4342); aof-load-truncated=no avoids that",
 )
 REDIS_UNSYNCED_READ: Final = Weakness(
-    r"^linearizable: .*; after: .*a power loss",
+    r"(^|/)linearizable: .*; after: .*a power loss",
     "even with appendfsync=always, a value that was read after a kill can be lost with the power; "
     "the loss of an acknowledged write has the same signature",
 )
+_LOCK_FILE: Final = r'"(postmaster\.pid|[^"]*\.s\.PGSQL\.\w+\.lock)"'
 POSTGRESQL_LOCK_FILE: Final = Weakness(
-    r'lock file "postmaster\.pid" is empty|bogus data in lock file "postmaster\.pid"',
+    rf"lock file {_LOCK_FILE} is empty|bogus data in lock file {_LOCK_FILE}",
     "PostgreSQL does not start if a crash has left its lock file blank; no data is lost, and the "
     "file can be removed",
 )
@@ -34,12 +35,12 @@ OF_ETCD: Final = (
         "a member of etcd panics if it is asked for its status while it is removed (etcd #21966)",
     ),
     Weakness(
-        r"^watch: event-missing",
+        r"(^|/)watch: event-missing",
         "a watch of etcd 3.4 misses a delete at the revision of a compaction (etcd #18089); "
         "any other missing event has the same signature",
     ),
     Weakness(
-        r"^watch: event-repeated",
+        r"(^|/)watch: event-repeated",
         "a watch of etcd 3.4 repeats old events after its member got a snapshot (etcd #20221); "
         "any other repeated event has the same signature",
     ),

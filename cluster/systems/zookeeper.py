@@ -71,12 +71,12 @@ class ZooKeeper(Shipped):
         return [*java.split(), *defined, "-cp", _CLASSES, main, str(node.folder / "zoo.cfg")]
 
     async def ready(self, node: Node) -> None:
-        if not await _mode(node):
+        if not await mode_of(node):
             raise ConnectionError("it has found no leader")
 
     async def leader(self, nodes: Sequence[Node]) -> str:
         async def claim(node: Node) -> str:
-            return node.name if await _mode(node) == "leader" else ""
+            return node.name if await mode_of(node) == "leader" else ""
 
         return await named_by_most(claim, nodes)
 
@@ -88,7 +88,7 @@ class ZooKeeper(Shipped):
         return Client(node, sync=self.options["reads"] == "sync", value_bytes=self.value_bytes)
 
 
-async def _mode(node: Node) -> str:
+async def mode_of(node: Node) -> str:
     """Return ``leader`` or ``follower``, or ``""`` for a server that does not serve."""
     reader, writer = await asyncio.open_connection(node.address, node.port)
     with closing(writer):
@@ -102,13 +102,18 @@ class Client:
     their zxid.
     """
 
-    def __init__(self, node: Node, *, sync: bool = True, value_bytes: int = 0) -> None:
-        """Connect. With `sync` the server catches up with a quorum before each read."""
+    def __init__(
+        self, node: Node, *, sync: bool = True, value_bytes: int = 0, root: str = ""
+    ) -> None:
+        """Connect. With `sync` the server catches up with a quorum before each read.
+
+        All its paths are below `root`.
+        """
         from kazoo.client import KazooClient  # noqa: PLC0415 - an extra
 
         self._sync = sync
         self._value_bytes = value_bytes
-        self._session: Any = KazooClient(f"{node.address}:{node.port}", timeout=4)
+        self._session: Any = KazooClient(f"{node.address}:{node.port}{root}", timeout=4)
         try:
             self._session.start(timeout=1.5)
         except BaseException:
@@ -119,6 +124,10 @@ class Client:
         """End the session."""
         self._session.stop()
         self._session.close()
+
+    def setup(self) -> None:
+        """Create the root and the parent of the elements, unless they exist."""
+        self._session.ensure_path(_ELEMENTS)
 
     def create(self, path: str, value: int | None = None) -> int:
         """Create a node of the tree."""

@@ -14,6 +14,7 @@ from harness.errors import UserMistake
 
 CLIENTS = {
     "mariadb": "pymysql",
+    "mysql": "pymysql",
     "nats": "nats",
     "postgresql": "asyncpg",
     "pysyncobj": "pysyncobj",

@@ -199,7 +199,8 @@ def _explorable(name: str) -> type[System]:
 
 def _workload_for(kind: type[System]) -> str:
     """Return the workload that finds lost data with the clients of `kind`."""
-    methods = dir(client_class(kind))
+    protocol = getattr(kind, "stated_protocol", None)
+    methods = dir(client_class(protocol.shipped if protocol else kind))
     return "queue" if "enqueue" in methods and "add" not in methods else "set"
 
 

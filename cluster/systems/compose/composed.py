@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import aclosing
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
@@ -12,10 +11,10 @@ from msgspec.structs import replace
 
 from cluster.node_names import OWN
 from cluster.systems.compose.deployment import Container, Deployment
+from cluster.systems.compose.logins import login_of, server_of
 from cluster.systems.compose.programs import likely_database, likely_protocol
 from cluster.systems.compose.settings import (
     AS_IN_TOML,
-    LOGIN,
     check_settings,
     groups_of,
     is_reached,
@@ -23,14 +22,16 @@ from cluster.systems.compose.settings import (
     settings_of,
     stores_among,
 )
-from cluster.systems.described import PROTOCOLS, DescribedService, ServiceDescription, fields_of
+from cluster.systems.described import (
+    DescribedService,
+    ServiceDescription,
+    fields_of,
+    protocol_named,
+    system_defaults,
+)
+from cluster.systems.protocols import PROTOCOLS
+from cluster.systems.protocols.protocol import LOGIN, Protocol
 from cluster.systems.system import Node, Service, System
-
-_LOGIN_VARIABLES = {
-    "postgresql": {"user": "POSTGRES_USER", "password": "POSTGRES_PASSWORD"},
-    "redis": {"password": "REDIS_PASSWORD"},
-}
-"""By which variables the usual images of a protocol are told whom to let in."""
 
 _Clients = Mapping[str, Callable[[Node], Any]]
 
@@ -51,34 +52,6 @@ class ComposedService(DescribedService):
         """Connect, if a port is known. The world runs the health check."""
         await super().ready(node)
 
-    async def _set_up_protocol(self, nodes: Sequence[Node]) -> None:
-        """Use the first node that accepts it; replicas refuse, and get it from their primary."""
-        errors = []
-        for node in nodes:
-            try:
-                async with aclosing(self._unconnected(node)) as client:
-                    await client.setup()
-            except Exception as error:  # noqa: BLE001 - the first one is raised below
-                errors.append(error)
-            else:
-                return
-        if not all("read-only" in str(error) for error in errors):
-            raise errors[0]
-
-    def _unconnected(self, node: Node) -> Any:
-        protocol, containers = self.description.protocol, self.deployment.containers
-        login: dict[str, str] = {}
-        for one in (*node.peers, node):  # a replica has the users of its primary
-            login |= _login(containers[one.name], protocol)
-        return PROTOCOLS[protocol][1](node, {"value_bytes": self.value_bytes}, **login)
-
-
-def _login(container: Container, protocol: str) -> dict[str, str]:
-    variables = _LOGIN_VARIABLES.get(protocol, {})
-    found = {key: container.environment.get(variables.get(key, "")) for key in LOGIN}
-    found |= {key: container.settings[key] for key in LOGIN if key in container.settings}
-    return {key: value for key, value in found.items() if value}
-
 
 def composed(
     deployment: Deployment,
@@ -92,15 +65,25 @@ def composed(
 
     `base` is the class that names the file; what it defines holds for the system's own nodes.
     `clients` has the class in each Python file that a service names. Runs under earlier rules are
-    not read `as_stack`: they have one store, groups by image, and no declared ports.
+    not read `as_stack`: they have one store, groups by image, no declared ports, and of a protocol
+    only the client.
     """
     check_settings(deployment)
     if not as_stack:
         containers = {name: replace(one, ports=()) for name, one in deployment.containers.items()}
         deployment = replace(deployment, containers=containers)
     groups = groups_of(deployment.containers, by_program=as_stack)
-    fields = {name: _fields(deployment, nodes, path, clients) for name, nodes in groups.items()}
+    fields = {
+        name: _fields(deployment, nodes, path, clients, as_stack=as_stack)
+        for name, nodes in groups.items()
+    }
+    warnings = [
+        f"{', '.join(groups[name])}: {warning}"
+        for name, one in fields.items()
+        if one["stated_protocol"] and (warning := one["stated_protocol"].warning())
+    ]
     own = fields.pop(OWN)
+    own["deployment"] = replace(deployment, notes=(*deployment.notes, *warnings))
     services = {name: type("Composed", (ComposedService,), one) for name, one in fields.items()}
     if base.client is System.client and "client" not in own:
         if not deployment.templates and not any("client" in one for one in fields.values()):
@@ -108,12 +91,14 @@ def composed(
         own["client"] = Service.client
     is_usual = path.stem in ("compose", "docker-compose")
     name = (path.parent.name if is_usual else path.stem) if base is System else base.__name__
-    own = {"name": name.lower(), **deployment.settings, **own}
+    own = {"name": name.lower(), **_with_defaults(own, services.values(), deployment.settings)}
     defined = {key for kind in base.__mro__ if kind not in System.__mro__ for key in vars(kind)}
     if "client" in defined:
         own["description"] = _description(
             {key: getattr(own["description"], key) for key in ("setup", "repair")}, ["-"]
         )
+    if "faults" in defined:
+        own["faults_in_searches"] = ()
     own = {key: value for key, value in own.items() if key not in defined}
     own |= {"services": services, "nodes": len(groups[OWN]), "__module__": base.__module__}
     own |= {"node_groups": groups, "nodes_without_clients": _without_clients(deployment, groups)}
@@ -131,6 +116,38 @@ class _ComposedSystem(ComposedService, System):
     node_groups: Mapping[str, Sequence[str]]
     nodes_without_clients: Sequence[str]
     node_stores: Mapping[str, Sequence[str]] = {}
+
+
+def _with_defaults(
+    own: Mapping[str, Any], services: Collection[type[ComposedService]], top: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return the system's attributes: those of its `own` nodes, or else those at the `top` of the
+    file, or else those that the protocols bring.
+    """
+    description = own["description"]
+    of_store = [one for one in services if one.description.protocol == description.protocol]
+    found = {**system_defaults(own["stated_protocol"], services, of_store), **top, **own}
+    faults = top.get("faults") if description.faults is None else description.faults
+    return found if faults is None else found | {"faults": faults, "faults_in_searches": ()}
+
+
+def _protocol(
+    members: Mapping[str, Container], settings: Mapping[str, Any], *, as_stack: bool
+) -> Protocol | None:
+    name = settings.get("protocol", "")
+    kind = protocol_named(name, [key for key in LOGIN if settings.get(key)])
+    if kind is None:
+        return None
+    logins = {node: login_of(one, name) for node, one in members.items()}
+    # A replica has the users of its primary, but often not all of the variables.
+    shared = max(logins.values(), key=lambda login: ("password" in login, len(login)))
+    own = {
+        node: login
+        for node, login in logins.items()
+        if login.get("password") not in (None, shared.get("password"))
+    }
+    server = server_of(next(filter(is_reached, members.values())))
+    return kind(server, len(members), shared, own, is_shared=True, only_client=not as_stack)
 
 
 def _stores(
@@ -155,7 +172,7 @@ def _without_clients(deployment: Deployment, groups: Mapping[str, Sequence[str]]
 
 
 def _fields(
-    deployment: Deployment, nodes: Sequence[str], path: Path, clients: _Clients
+    deployment: Deployment, nodes: Sequence[str], path: Path, clients: _Clients, *, as_stack: bool
 ) -> dict[str, Any]:
     members = {name: deployment.containers[name] for name in nodes}
     settings = {"log_errors": deployment.settings.get("log_errors"), **settings_of(members)}
@@ -170,7 +187,8 @@ def _fields(
     try:
         if settings.get("protocol") == "maelstrom":
             raise ValueError("protocol: maelstrom is not spoken over a port")  # noqa: TRY301 - named below
-        fields = fields_of(_description(settings, members[nodes[0]].command), path.parent)
+        protocol = _protocol(members, settings, as_stack=as_stack)
+        fields = fields_of(_description(settings, members[nodes[0]].command), path.parent, protocol)
     except ValueError as error:
         raise ValueError(f"service {nodes[0]}: x-reprise: {error}") from None
     if file:

@@ -11,6 +11,7 @@ from cluster.masking.mask import Secrets, is_ordinary
 from cluster.masking.recognition import is_harmless, is_key, passwords_of, passwords_of_file
 from cluster.systems.compose.deployment import Container, Taken
 from cluster.systems.compose.keys import Keys
+from cluster.systems.compose.logins import login_of
 from cluster.systems.compose.reader import SETTINGS
 from cluster.systems.compose.settings import KEEP_VARIABLES
 from cluster.systems.compose.surroundings import Surroundings, text_of
@@ -83,7 +84,7 @@ def _listed(project: Keys) -> list[str]:
 
 def _passwords_in_use(project: Keys, containers: Mapping[str, Container]) -> Iterator[str]:
     for one in containers.values():
-        yield str(one.settings.get("password", ""))
+        yield str(login_of(one, str(one.settings.get("protocol"))).get("password", ""))
         yield from passwords_of(one.environment, one.command)
         yield from passwords_of({}, one.health.command if one.health else ())
     for service in project["services"].values():

@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from cluster.systems.compose.deployment import BUILT, Container
-from cluster.systems.described import PROTOCOLS
+from cluster.systems.protocols import PROTOCOLS
 
 _SHELLS: Final = frozenset({"sh", "ash", "bash", "dash"})
 _LAUNCHERS: Final = _SHELLS | {"exec", "env", "tini", "dumb-init", "python", "node", "java", "ruby"}
@@ -112,14 +112,14 @@ def _signs(container: Container) -> dict[str, _Signs]:
     if container.is_job or _TOOLS & (image | (program - {"init", "setup"})):
         return {}
     found = {}
-    for protocol in filter(PROTOCOLS.__contains__, _SERVERS):
+    for protocol in _SERVERS:
         servers = {*_SERVERS[protocol].split()}
         if name & _TOOLS and not servers & program:
             continue
         found[protocol] = _Signs(
             in_program=bool(servers & program),
             in_image=bool(servers & image),
-            in_ports=PROTOCOLS[protocol][0] in container.ports,
+            in_ports=PROTOCOLS[protocol].shipped.port in container.ports,
             in_name=bool(servers & name),
         )
     return {protocol: signs for protocol, signs in found.items() if any(signs)}

@@ -13,8 +13,8 @@ from cluster.systems.attributes import TAKEN, check_values
 from cluster.systems.compose.deployment import Container, Deployment
 from cluster.systems.compose.left_out import LEAVE_OUT
 from cluster.systems.compose.programs import program_of
+from cluster.systems.protocols.protocol import LOGIN
 
-LOGIN = ("user", "password", "database")
 KEEP_VARIABLES = "keep_variables"
 AS_IN_TOML = (
     *("protocol", "client", "port", "ready", "setup", "after_start", "repair"),
@@ -45,9 +45,6 @@ def check_settings(deployment: Deployment) -> None:
             raise ValueError(f"{where}: store may have only letters, digits, _ and -")
         if {"protocol", "client"} <= container.settings.keys():
             raise ValueError(f"{where}: it may have a protocol or a client, but not both")
-        for key in filter(container.settings.get, LOGIN):
-            if container.settings.get("protocol") not in ("postgresql", "redis"):
-                raise ValueError(f"{where}: {key} needs the protocol postgresql or redis")
         if container.is_job and is_reached(container):
             raise ValueError(f"{where}: a job ends, so it cannot have a protocol or a client")
         if name == "clients" or not name.strip("."):

@@ -148,6 +148,8 @@ def with_options(kind: type[System], given: Mapping[str, Any]) -> System:
     for service in services_of(kind).values():
         if issubclass(service, Dependency):  # its ready check needs the client
             require_client(service.shipped, name_of(service.shipped))
+        else:
+            require_client(service, name_of(kind))
     checked = {name: _option(kind, name, value) for name, value in given.items()}
     for name, declared in kind.options.items():
         if isinstance(declared, type) and not given.get(name):
@@ -222,7 +224,7 @@ def _in_file(path: Path, *, as_stack: bool) -> type[System]:
         return _checked(_in_module(load_module(path), str(path)), str(path))
     if b"[system]" not in content and (suffix in _YAML or _COMPOSE.search(content)):
         return _in_compose_file(path, as_stack=as_stack)
-    return _in_toml(path)
+    return _in_toml(path, only_client=not as_stack)
 
 
 def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool) -> type[System]:
@@ -269,7 +271,7 @@ def _in_module(module: ModuleType, name: str) -> type[System]:
     raise UserMistake(f"{name} has no complete system: {reason}")
 
 
-def _in_toml(path: Path) -> type[System]:
+def _in_toml(path: Path, *, only_client: bool) -> type[System]:
     tables = read_toml(path)
     keys = tables.get("system")
     if not isinstance(keys, dict):
@@ -284,7 +286,7 @@ def _in_toml(path: Path) -> type[System]:
             hint = allowed_names(key[:_KEY_MAX], Description.__struct_fields__)
             raise UserMistake(f"{path}: [system] has no key {key[:_KEY_MAX]!r}; {hint}")
     try:
-        return _drawable(described(read_toml_text(path), path))
+        return _drawable(described(read_toml_text(path), path, only_client=only_client))
     except ValueError as error:
         raise UserMistake(f"{path}: {' '.join(str(error).split())[:_MESSAGE_MAX]}") from None
 

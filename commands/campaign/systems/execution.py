@@ -22,6 +22,7 @@ from cluster.systems.services import (
     own_nodes,
     services_of,
     stores_of,
+    without_a_leader,
 )
 from cluster.systems.system import System, changes_members
 from cluster.worlds.docker.compose_host import limit_of_power_losses
@@ -104,7 +105,7 @@ def check_system(scenario: Scenario) -> None:
         raise UserMistake(
             "the faults wait for a leader or aim at one, "
             f"but {name_of(kind)} does not tell who leads: "
-            "give it the method leader(nodes) in Python, or name a node"
+            f"{without_a_leader(kind)}"
         )
     system = system_with_options(kind, scenario)
     for name in unknown_placeholders(system, scenario):

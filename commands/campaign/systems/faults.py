@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 
 import msgspec
 
+from cluster.systems.described import DescribedService
 from cluster.systems.services import further_nodes, own_nodes, services_of
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System, changes_members
@@ -100,7 +101,7 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
 
 def _of_episodes(scenario: Scenario, system: System) -> tuple[str, ...]:
     """Return the faults that episodes are made of unless the scenario names some."""
-    if isinstance(system, Shipped) and scenario.kind:
+    if isinstance(system, Shipped | DescribedService) and scenario.kind:
         return (*system.faults, *system.faults_in_searches)
     return (*system.faults,)
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.systems import maelstrom
-from cluster.systems.described import PROTOCOLS
+from cluster.systems.described import DescribedService
 from cluster.systems.services import has_client, services_of
 from cluster.systems.system import Node, System
 from workloads.on_systems import ON_SYSTEMS
@@ -31,12 +31,11 @@ def known_methods(system: System) -> frozenset[str] | None:
         return None
     if not has_client(kind):  # it has test commands
         return frozenset()
-    protocol = getattr(getattr(system, "description", None), "protocol", "")
+    node = Node("n1", number=1, address="", port=0, data=Path(), folder=Path(), runs=_no_run)
     if kind.client is maelstrom.Maelstrom.client:
-        protocol = "maelstrom"
-    if protocol in PROTOCOLS:  # these clients connect later
-        node = Node("n1", number=1, address="", port=0, data=Path(), folder=Path(), runs=_no_run)
-        return frozenset(dir(PROTOCOLS[protocol][1](node, system.options)))
+        return frozenset(dir(maelstrom.make_client(node, system.options)))
+    if isinstance(system, DescribedService) and system.description.protocol:
+        return system.protocol_of_run.methods(node)
     if (annotated := client_class(kind)) is not None:
         return frozenset(dir(annotated))
     made = _class_made_by(kind.client)

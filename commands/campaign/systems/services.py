@@ -18,6 +18,7 @@ from cluster.systems.services import (
     nodes_in,
     services_of,
     tells_leader,
+    without_a_leader,
 )
 from cluster.systems.system import Service, System
 from harness.checkers.checker import Checker, Run, Verdict
@@ -69,7 +70,7 @@ def check_services(system: System, scenario: Scenario) -> None:
             if role in ("leader", "follower") and aimed.nodes > 1 and not tells_leader(aimed):
                 raise UserMistake(
                     f"{what} aims at the {role} of {service}, which does not tell who leads: "
-                    "give it the method leader(nodes) in Python, or name a node"
+                    f"{without_a_leader(type(system))}"
                 )
 
 

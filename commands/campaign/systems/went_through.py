@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from cluster.systems.compose.deployment import containers_of
+from cluster.systems.services import is_only_yaml
 from cluster.systems.system import System, changes_members
 from cluster.worlds.system.abilities import abilities
 from commands.campaign.systems.faults import faults_left_out
@@ -77,26 +79,39 @@ def left_out(
     idle = kinds_without_effect(facts)  # `went_through` lists these
     counts = {what: one for what, one in counts.items() if one[0] not in idle}
     soon, never = [], []
+    is_yaml = is_only_yaml(type(system))
+    containers = containers_of(system)
     if missed := [what for what, (name, count) in counts.items() if name in drawn and not count]:
         soon.append(_not_yet(f"no node had {_listed(missed)}: search longer"))
     # A nemesis such as ``timed`` makes the kinds of fault of others.
     if not_drawn := [name for name in not_drawn if name not in struck_kinds(facts)]:
-        where = "--nemesis" if scenario.nemesis else "the attribute faults"
+        stated = "faults in x-reprise at the top" if is_yaml else "the attribute faults"
+        where = "--nemesis" if scenario.nemesis else stated
         never.append(
             f"faults not drawn: {', '.join(not_drawn)} (add them to {where}, or give --nemesis all)"
         )
     if is_blind:
         never.append("no node crashed at a message: install iptables, or use --world sim")
     if scenario.nodes > 2 and not changes_members(type(system)):
-        never.append("no member was replaced: the system has no method remove_member")
+        reason = "" if is_yaml else ": the system has no method remove_member"
+        never.append(f"no member was replaced{reason}")
     if len(system.versions) < 2:
-        never.append("no node was upgraded: the system has one version (attribute versions)")
-    if idle := [name for name in ON_SYSTEMS if name not in workloads]:
-        needs = ", ".join(f"{name} ({', '.join(_fewest_methods(name))})" for name in idle)
+        advice = _in_python(type(system), "attribute versions")
+        never.append(f"no node was upgraded: the system has one version{advice}")
+    not_run = [name for name in ON_SYSTEMS if name not in workloads]
+    if not_run and is_yaml and not any("client" in one.settings for one in containers.values()):
+        never.append(f"workloads not run: {', '.join(not_run)}")
+    elif not_run:
+        needs = ", ".join(f"{name} ({', '.join(_fewest_methods(name))})" for name in not_run)
         never.append(
             f"workloads not run: {needs}; name one, if the client has the methods in brackets"
         )
     return [*soon, *map(Never, never)]
+
+
+def _in_python(system: type[System], advice: str) -> str:
+    """Return `advice` in brackets, unless the system cannot follow it."""
+    return "" if is_only_yaml(system) else f" ({advice})"
 
 
 def _draws_messages(scenario: Scenario, system: System) -> bool:
@@ -132,7 +147,7 @@ def went_through(
     no_step = "no node crashed at a chosen write, sync, rename or log line"
     no_file = (
         "no file was made, renamed or deleted under load: "
-        "perhaps no snapshot was taken (attribute draws)"
+        f"perhaps no snapshot was taken{_in_python(system, 'attribute draws')}"
     )
     rows = [
         ("successful operations", succeeded, Never("no operation succeeded")),
@@ -168,7 +183,8 @@ def went_through(
     if torn := facts.get(WRITES_TORN):
         rows.append(("torn writes", torn, Never("")))
     if not system.maintenance:
-        no_names = "no maintenance ran: the system names none (attribute maintenance)"
+        advice = _in_python(system, "attribute maintenance")
+        no_names = f"no maintenance ran: the system names none{advice}"
         rows.append(("", 0, Never(no_names)))
     if changes_members(system) and nodes > 2:
         removed = episodes.get("members removed", 0)
@@ -184,9 +200,8 @@ def _of_a_cluster(facts: Mapping[str, Any], system: type[System]) -> list[tuple[
     """Return the rows of `went_through` that need several nodes."""
     same_leader = _not_yet("the leader never changed", *_ANY_FAULT)
     if system.leader is System.leader:
-        same_leader = Never(
-            "no fault aimed at the leader: the system does not tell it (method leader)"
-        )
+        advice = _in_python(system, "method leader")
+        same_leader = Never(f"no fault aimed at the leader: the system does not tell it{advice}")
     none_behind = "no node was left behind while the others took writes"
     return [
         ("leader changes", facts.get("leader_changes", 0), same_leader),

@@ -1,0 +1,24 @@
+"""The protocols that a system in TOML or a compose file can name; see docs/protocols.md."""
+
+from collections.abc import Mapping
+from typing import Final
+
+from cluster.systems.protocols.brokers import Nats, RabbitMQ
+from cluster.systems.protocols.coordination import Etcd, ZooKeeper
+from cluster.systems.protocols.mongodb import MongoDB
+from cluster.systems.protocols.protocol import Maelstrom, Protocol
+from cluster.systems.protocols.redis import Redis
+from cluster.systems.protocols.sql import MariaDB, MySQL, PostgreSQL
+
+PROTOCOLS: Final[Mapping[str, type[Protocol]]] = {
+    "maelstrom": Maelstrom,
+    "redis": Redis,
+    "postgresql": PostgreSQL,
+    "etcd": Etcd,
+    "mariadb": MariaDB,
+    "mongodb": MongoDB,
+    "mysql": MySQL,
+    "nats": Nats,
+    "rabbitmq": RabbitMQ,
+    "zookeeper": ZooKeeper,
+}

@@ -1,0 +1,59 @@
+"""The protocols of etcd and ZooKeeper."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import aclosing, closing
+
+from cluster.systems import etcd, zookeeper
+from cluster.systems.protocols.protocol import ConnectsLater, Protocol
+from cluster.systems.protocols.server import Server
+from cluster.systems.system import Node
+
+
+class Etcd(ConnectsLater):
+    """The JSON gateway of etcd."""
+
+    shipped = etcd.Etcd
+    signs = r"\betcd\b"
+    login_keys = ("user", "password")
+
+    @classmethod
+    def login_of(cls, server: Server) -> dict[str, str]:
+        return {"password": server.variable("ETCD_ROOT_PASSWORD") if server.is_bitnami else ""}
+
+    def unconnected(self, node: Node) -> etcd.Client:
+        return etcd.Client(node, value_bytes=self.value_bytes, prefix=self.prefix, login=self.login)
+
+    async def term(self, node: Node) -> int:
+        async with aclosing(await self.client(node)) as client:
+            status = await client.ask("maintenance/status", {})
+        leads = status.get("leader") == status["header"]["member_id"]
+        return int(status["raftTerm"]) if leads else 0
+
+
+class ZooKeeper(Protocol):
+    """Clients do not log in, and keep their znodes below ``/reprise``."""
+
+    shipped = zookeeper.ZooKeeper
+    signs = r"\b(zookeeper|zkServer)\b"
+    login_keys = ()
+
+    def methods(self, node: Node) -> frozenset[str]:
+        return frozenset(dir(zookeeper.Client))
+
+    def client(self, node: Node) -> zookeeper.Client:
+        return zookeeper.Client(node, value_bytes=self.value_bytes, root="/reprise")
+
+    async def ready(self, node: Node) -> None:
+        await self.shipped().ready(node)
+
+    async def create(self, node: Node) -> None:
+        def create_znodes() -> None:
+            with closing(self.client(node)) as client:
+                client.setup()
+
+        await asyncio.to_thread(create_znodes)
+
+    async def term(self, node: Node) -> int:
+        return int(await zookeeper.mode_of(node) == "leader")

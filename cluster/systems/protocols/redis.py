@@ -1,0 +1,117 @@
+"""The protocol of Redis and Valkey."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from contextlib import aclosing
+from typing import Final
+
+from cluster.systems import redis
+from cluster.systems.protocols.protocol import ConnectsLater
+from cluster.systems.protocols.server import Server, split
+from cluster.systems.redis_client import KeyValueClient
+from cluster.systems.system import Node
+from cluster.weakness import Weakness
+
+_PROGRAM: Final = r"(?<![\w-])(redis|valkey)-server\b"
+_FLAGS: Final = ("REDIS_ARGS", "REDIS_EXTRA_FLAGS", "VALKEY_EXTRA_FLAGS")
+_REPAIR: Final = f"""
+[ -e "$1/appendonlydir/appendonly.aof.manifest" ] || exit 0
+sh -c '{redis.REPAIR}' "$(command -v valkey-check-aof || echo redis-check-aof)" "$1"
+"""
+
+
+class Redis(ConnectsLater):
+    """Another program than Redis or Valkey needs only ``PING``, ``GET`` and ``SET``."""
+
+    shipped = redis.Redis
+    signs = rf"{_PROGRAM}|/scripts/(redis|valkey)/|\b(REDIS|VALKEY)_VERSION\b|\bredis/redis-stack"
+
+    @classmethod
+    def login_of(cls, server: Server) -> dict[str, str]:
+        of_bitnami = server.variable("REDIS_PASSWORD", "VALKEY_PASSWORD")
+        stated = _setting(server, "requirepass")
+        # An entrypoint may fill the variable into a template of the configuration.
+        return {"password": server.option("--requirepass") or of_bitnami or stated}
+
+    def unconnected(self, node: Node) -> KeyValueClient:
+        kind = redis.Client if self.is_original else KeyValueClient
+        client = kind(node, value_bytes=self.value_bytes, login=self.login_at(node))
+        client.prefix = self.prefix
+        return client
+
+    async def term(self, node: Node) -> int:
+        """A primary that was replaced has lost its replicas."""
+        async with aclosing(await self.client(node)) as client:
+            role = await client.ask("ROLE")
+        return 1 + len(role[2]) if role[0] == b"master" else 0
+
+    def repair(self, node: Node) -> None:
+        """Cut the log at its first bad byte."""
+        self._repair_folders(node, _REPAIR, _setting(self.server, "dir"), "/data", "/bitnami")
+
+    def warning(self) -> str:
+        if not self.is_original or self._effective("appendonly") != "no":
+            return ""
+        advice = self._advice("--appendonly yes --appendfsync always")
+        return f"the log of Redis is off, so a crash loses all since the last snapshot; {advice}"
+
+    def weaknesses(self) -> Sequence[Weakness]:
+        usual = super().weaknesses()
+        if warning := self.warning():
+            return (Weakness(r"; after: .*a (kill|power loss|clean stop)", warning), *usual)
+        if self._effective("appendfsync") in ("everysec", "no"):
+            advice = self._advice("--appendfsync always")
+            words = f"Redis answers before it has synced its log; {advice}"
+            return (Weakness(r"; after: .*a power loss", words), *usual)
+        return usual
+
+    def _advice(self, flags: str) -> str:
+        if not self.server.is_bitnami:
+            return f"add `{flags}` to its command"
+        program = "VALKEY" if "valkey" in " ".join(self.server.command) else "REDIS"
+        return f"add `{program}_EXTRA_FLAGS: {flags}` to its environment"
+
+    def _effective(self, name: str) -> str:
+        """Return a setting or its default; ``""`` if a script or a file may set it unseen."""
+        server = self.server
+        if stated := _setting(server, name):
+            return stated.lower()
+        if server.is_bitnami:
+            has_log = server.variable("REDIS_AOF_ENABLED", "VALKEY_AOF_ENABLED")
+            return has_log if name == "appendonly" else ""
+        defaults = {"appendonly": "no", "appendfsync": "everysec"}
+        return defaults[name] if _shows_all_settings(server) else ""
+
+
+def _arguments(server: Server) -> list[str] | None:
+    """Return the arguments of the server; None if a script starts it."""
+    words = server.words
+    for at in reversed(range(len(words))):
+        if re.search(f"{_PROGRAM}$", words[at]):
+            return words[at + 1 :]
+    # The official entrypoint puts the program before options and a configuration file.
+    return words[1:] if words[1:] and re.fullmatch(r"--.+|.*\.conf", words[1]) else None
+
+
+def _configuration(server: Server) -> str | None:
+    """Return the text of the configuration file: empty without one, None if it is not known."""
+    arguments = _arguments(server)
+    if arguments is None:
+        return None
+    return server.read(arguments[0]) if arguments and not arguments[0].startswith("--") else ""
+
+
+def _shows_all_settings(server: Server) -> bool:
+    if _configuration(server) is None or _setting(server, "include"):
+        return False
+    return not any("$" in word for word in _arguments(server) or ())
+
+
+def _setting(server: Server, name: str) -> str:
+    """Return what the command, a variable with flags or the configuration file states."""
+    flags = Server(split(server.variable(*_FLAGS)))
+    lines = re.findall(rf"(?im)^[ \t]*{name}[ \t]+(\S.*)", _configuration(server) or "")
+    in_file = split(lines[-1])[0] if lines else ""
+    return server.option(f"--{name}") or flags.option(f"--{name}") or in_file
