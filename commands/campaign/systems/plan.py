@@ -30,6 +30,7 @@ from commands.campaign.systems.faults import system_faults
 from commands.campaign.systems.joint_scenarios import PROMISE, option_types, with_workloads
 from commands.campaign.systems.services import all_may_exit, excusing_exits
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions
+from harness.checkers.checker import Checker
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.late_jobs import LateJobs
 from harness.checkers.run.recovery import AWAIT_SERVICE
@@ -214,14 +215,8 @@ def plan_system(
     elif len(stores_of(system)) > 1:
         load = _load_of_stores(scenario, system, clients, make_load, burst)
     else:
-        load = _load_at(
-            asked,
-            workloads_in(scenario.workload),
-            scenario,
-            clients,
-            make_load=make_load,
-            burst=burst,
-        )
+        names = workloads_in(scenario.workload)
+        load = _load_at(asked, names, scenario, clients, make_load=make_load, burst=burst)
     workload = msgspec.structs.replace(load.workload, burst=burst)
     is_drawn = bool(scenario.kind)  # a search has other seeds to spend its time on
     ready = ReadyNemesis(lambda lost: timeouts.end_load(hopeless=lost and is_drawn))
@@ -236,13 +231,9 @@ def plan_system(
         package = msgspec.structs.replace(package, outlasts=True)
     if (listed := _listed_load(scenario, system, load)) is not None:
         workload = msgspec.structs.replace(workload, generator=NOTHING, readers=NOTHING)
-    checkers = excusing_exits(workload.checkers, system, scenario.nodes)
-    jobs = [LateJobs()] if containers_of(system) else []
-    disks = UnusedDisks(has_state=not load.promises.keys().isdisjoint(JOINABLE))
-    trial = [SharedData()] if scenario.kind == TRIAL else []
     test = make_test(
         scenario,
-        msgspec.structs.replace(workload, checkers=(*checkers, disks, *jobs, *trial)),
+        msgspec.structs.replace(workload, checkers=_checkers(scenario, system, load)),
         package,
         nodes=all_nodes(system, scenario.nodes),
         strikes=faults.strikes,
@@ -266,6 +257,16 @@ def plan_system(
         promise=load.promise,
         aside=load.aside,
         stores=(*load.of_stores,),
+    )
+
+
+def _checkers(scenario: Scenario, system: System, load: _Load) -> tuple[Checker, ...]:
+    """Return the checkers of `load`, and those that the system and the kind of run add."""
+    return (
+        *excusing_exits(load.workload.checkers, system, scenario.nodes),
+        UnusedDisks(has_state=not load.promises.keys().isdisjoint(JOINABLE)),
+        *([LateJobs()] if containers_of(system) else []),
+        *([SharedData()] if scenario.kind == TRIAL else []),
     )
 
 
