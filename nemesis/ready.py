@@ -8,6 +8,7 @@ every node passes its ready check. Both wait no longer than that may take.
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol, cast, runtime_checkable
 
+from cluster.long_waits import named_wait
 from cluster.node_names import is_majority
 from cluster.systems.system import System
 from cluster.trace import Stopped
@@ -83,18 +84,19 @@ async def until_ready(world: World, names: Sequence[str] = ()) -> Mapping[str, s
     checks = cast("AwaitedNodes", world)
     began_ns, limit_ns = world.now_ns(), _limits(world).rejoin_ns
     checks.awaited_since_ns = began_ns
-    while waiting := await checks.not_ready(names):
-        checks.awaited = waiting
-        late_ns = world.now_ns() - began_ns - limit_ns
-        if late_ns >= 0 and late_ns >= checks.grace_ns(limit_ns):
-            break
-        if all(map(checks.is_given_up, waiting)):
-            checks.awaited = {}
-            return dict.fromkeys(waiting, CANNOT_START)
-        if await _exit_as_in_an_earlier_seed(world, waiting, began_ns):
-            waiting = dict.fromkeys(waiting, CANNOT_START)
-            break
-        await world.sleep(_POLL_NS)
+    with named_wait(lambda: f"{', '.join(checks.awaited or names or world.nodes)} to serve again"):
+        while waiting := await checks.not_ready(names):
+            checks.awaited = waiting
+            late_ns = world.now_ns() - began_ns - limit_ns
+            if late_ns >= 0 and late_ns >= checks.grace_ns(limit_ns):
+                break
+            if all(map(checks.is_given_up, waiting)):
+                checks.awaited = {}
+                return dict.fromkeys(waiting, CANNOT_START)
+            if await _exit_as_in_an_earlier_seed(world, waiting, began_ns):
+                waiting = dict.fromkeys(waiting, CANNOT_START)
+                break
+            await world.sleep(_POLL_NS)
     checks.awaited = {}
     if isinstance(world, Programs):
         world.give_up(waiting)

@@ -45,6 +45,9 @@ os.environ.pop("REPRISE_CALLED_AS", None)
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
+# Tests make their base image from Debian's packages, and never ask a registry.
+os.environ["REPRISE_NO_PULL"] = "1"
+
 # After each import of numpy the threads of OpenBLAS would spin before they go to sleep.
 os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "4")
 

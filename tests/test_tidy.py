@@ -87,6 +87,7 @@ EDGES = {
     "cluster/worlds/host/power_disk/volume.py": (
         "real files, and the numbers of errors and flags in os"
     ),
+    "cluster/long_waits.py": "a timer that prints a line, and decides nothing",
     "cluster/user_cache.py": "a variable names the folder",
     "cluster/worlds/images/": "real files and mounts",
     "cluster/worlds/isolated/": "real processes in namespaces of their own",

@@ -14,6 +14,7 @@ import pytest
 
 import reprise
 from cluster.systems.compose import engine, loading, reader
+from cluster.systems.compose.surroundings import Surroundings
 from cluster.worlds.activity import ACTIVITY, Activity
 from commands.campaign.project.copies import choose_copy
 from harness.errors import HarnessError
@@ -162,6 +163,76 @@ def test_a_replay_has_the_variables_of_its_run_and_knows_its_image(tmp_path, mon
         choose_copy(stored)
 
 
+SHOP = {
+    ".env": "COMPOSE_PROFILES=probing\nPORT=7000\nSETTLE=0.1\nWORD=DUMMY-5\n",
+    "compose.yaml": """
+x-reprise: {settle_s: $SETTLE}
+networks:
+  default: {ipam: {config: [{subnet: 10.214.0.0/22}]}}
+services:
+  pod:
+    image: reprise-example-redis
+    command: redis-server --protected-mode no
+    networks: {default: {ipv4_address: 10.214.3.10}}
+    x-reprise: {port: 6379}
+  db:
+    image: reprise-example-redis
+    command: redis-server --port $PORT --requirepass $WORD --dir /data --appendonly yes
+      --appendfsync ${SYNC:-always}
+    network_mode: service:pod
+    healthcheck: {test: redis-cli -h 127.0.0.1 -p 6379 ping}
+    volumes: [./data:/data]
+    x-reprise: {protocol: redis}
+""",
+    "compose.override.yaml": """
+services:
+  db:
+    x-reprise: {port: $PORT, password: $WORD}
+  probe:
+    image: reprise-example-redis
+    profiles: [probing]
+    depends_on: {db: {condition: service_healthy}}
+    volumes: [".:/all:ro"]
+    command: sh -ec 'echo /all/data/*;
+      for host in 10.214.3.10 shop-pod-1 shop_pod_1; do redis-cli -h $$host ping; done'
+    x-reprise: {job: true}
+""",
+}
+
+
+@pytest.fixture
+def shop(tmp_path) -> Path:
+    (tmp_path / "shop").mkdir()
+    for name, text in SHOP.items():
+        (tmp_path / "shop" / name).write_text(text)
+    return tmp_path / "shop/compose.yaml"
+
+
+@pytest.mark.parametrize("world", ["local", "sim", "docker"])
+def test_the_project_is_the_one_that_compose_would_start(shop, world):
+    """It has an override, a profile, a fixed address, a sidecar and mounts that overlap."""
+    result = run(shop, world, "power-loss", "db")
+
+    assert result.valid is True, result.data["evidence"]
+    seen = (result.folder / "nodes/probe/node.log").read_text().split()
+    assert seen == ["/all/data/appendonlydir", "PONG", "PONG", "PONG"]
+
+
+def test_the_kept_copy_of_such_a_project_replays(shop, tmp_path, monkeypatch):
+    """Its folder has another name, and it lacks .env. The store has no password."""
+    monkeypatch.setenv("SYNC", "no")
+    result = run(shop, "sim", "power-loss", "db")
+    assert result.valid is False
+    kept = shutil.move(result.folder, tmp_path / "run")
+    shutil.rmtree(shop.parent)
+    monkeypatch.setenv("WORD", "DUMMY-5")
+
+    said = subprocess.run([ROOT / "reprise", "replay", kept], capture_output=True, check=False)
+
+    assert b"byte for byte" in said.stdout, said
+    assert not [one for one in kept.rglob("*") if one.is_file() and b"DUMMY" in one.read_bytes()]
+
+
 def test_a_job_that_cannot_start_ends_the_run_with_its_log(tmp_path):
     """The message names the node and the reason."""
     job = "  job: {image: reprise-example-redis, command: id, user: who, x-reprise: {job: true}}\n"
@@ -219,7 +290,7 @@ def test_a_container_that_ends_under_load_is_not_taken_for_a_job(tmp_path):
 
 def test_the_compose_file_of_this_project_is_read():
     """It has five nodes, and keys without effect."""
-    project = engine.resolved(ROOT / "docker-compose.yml")
+    project = engine.resolved(Surroundings(ROOT / "docker-compose.yml"))
     reader.check(project)
 
     found = reader.deployment_of(project, {name: {"Id": "1"} for name in project["services"]})

@@ -54,6 +54,16 @@ class Container(msgspec.Struct, frozen=True, kw_only=True):
     folder: str = "/"
     names: tuple[str, ...]
     """All by which others find it, its host name first."""
+    generated_names: tuple[str, ...] = ()
+    """What the versions of Compose call its container. Only the resolver knows these: they follow
+    from the name of a folder, and a copy of the project must give its nodes the same files.
+    """
+    address: str = ""
+    """``""``: the world chooses one."""
+    gateway: str = ""
+    """With an `address`: where clients are, and the length of the subnet, as in ``10.5.0.1/16``."""
+    network_of: str = ""
+    """The node whose address and ports it shares; ``""``: it has its own."""
     extra_hosts: dict[str, str] = {}
     """Name -> address."""
     mounts: tuple[Mount, ...] = ()
@@ -106,7 +116,7 @@ class Deployment(msgspec.Struct, frozen=True, kw_only=True):
     templates: Templates | None = None
     """None until the images have been searched for them."""
     variables: dict[str, str | None] = {}
-    """Those that the file names, as this process has them."""
+    """Those that the file names, as this process has them; and the name of the project."""
     files: tuple[str, ...] = ()
     """The compose file, and the user's files that it needs."""
     private_files: tuple[str, ...] = ()
@@ -136,6 +146,19 @@ def secrets_of(system: object) -> Secrets:
     """Return the secrets of a system or of its class; none unless it is a compose file."""
     deployment = deployment_in(system)
     return deployment.secrets if deployment else Secrets()
+
+
+def gateway_of(containers: Mapping[str, Container]) -> str:
+    """Return the `Container.gateway` of a run; ``""``: the world chooses the subnet."""
+    return next((one.gateway for one in containers.values() if one.gateway), "")
+
+
+def placed(chosen: Mapping[str, str], containers: Mapping[str, Container]) -> dict[str, str]:
+    """Return the address of each node: as the file says, else as the world has `chosen`."""
+    found = dict(chosen)
+    for node, one in containers.items():
+        found[node] = found[one.network_of] if one.network_of else one.address or found[node]
+    return found
 
 
 def hosts_file(node: str, containers: Mapping[str, Container], addresses: Mapping[str, str]) -> str:

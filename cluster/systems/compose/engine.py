@@ -11,6 +11,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cache
@@ -18,10 +19,20 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
+from cluster.long_waits import named_wait
 from cluster.systems.compose.host_files import BuildContext, versions_in
-from cluster.systems.compose.keys import Keys, builder_of
-from cluster.systems.compose.reader import SETTINGS
+from cluster.systems.compose.keys import Keys, builder_of, builder_of_image, passed_over
+from cluster.systems.compose.left_out import LEAVE_OUT, how_to_leave_out
+from cluster.systems.compose.recipes import SERVICE, further_folders, options_of, with_images
+from cluster.systems.compose.surroundings import Surroundings
+from cluster.systems.compose.versions import completed, restore_types
 
+ANSWER_S = 120
+"""How long Docker or Compose may take to answer."""
+IMAGE_S = 3600
+"""How long it may take to build, pull or export an image."""
+NO_PULL = "REPRISE_NO_PULL"
+"""If this variable is set, a missing image is not pulled."""
 _BUILT_NAME = "reprise-built:"
 _BUILDS_MAX = 50
 """So many images of earlier builds stay."""
@@ -34,12 +45,16 @@ class NoDocker(ValueError):
     """Docker is not installed, or its daemon cannot be asked."""
 
 
-def output_of(command: Sequence[str], given: str = "") -> str:
-    """Return what a command of Docker or Compose prints; it reads `given`."""
+def output_of(command: Sequence[str], timeout_s: float = ANSWER_S) -> str:
+    """Return what a command of Docker or Compose prints."""
     try:
         done = subprocess.run(
-            command, input=given, capture_output=True, errors="replace", check=False
+            command, input="", capture_output=True, errors="replace", check=False, timeout=timeout_s
         )
+    except subprocess.TimeoutExpired:
+        raise ValueError(
+            f"{command[0]} has not answered within {timeout_s:g} s; see whether `docker info` works"
+        ) from None
     except FileNotFoundError:
         raise ValueError("Docker is not installed: apt-get install -y docker.io") from None
     if done.returncode:
@@ -60,24 +75,21 @@ def compose_command() -> list[str]:
     return ["docker-compose"]
 
 
-def resolved(path: Path) -> Keys:
-    """Return a file with its variables, anchors and other files filled in."""
+def resolved(around: Surroundings) -> Keys:
+    """Return a compose file with its variables, anchors and other files filled in."""
     import yaml  # noqa: PLC0415 - other systems start faster without it
 
+    files = [f"--file={file}" for file in around.merged]
     try:
-        text = output_of([*compose_command(), "-p", "reprise", "-f", str(path), "config"])
+        with named_wait(f"Compose to read {around.parts[0].name}"):
+            text = output_of([*compose_command(), "-p", around.project, *files, "config"])
     except ValueError as error:
         raise ValueError(f"Compose cannot read it: {error}") from None
     project: dict[str, Any] = yaml.safe_load(text.replace("$$", "$"))  # it escapes them again
     project.setdefault("services", {})
-    if "name" not in project:  # Compose 1 drops our keys at the top, and keeps all profiles
-        project[SETTINGS] = yaml.safe_load(path.read_bytes()).get(SETTINGS)
-        active = {*os.environ.get("COMPOSE_PROFILES", "").split(",")}
-        project["services"] = {
-            name: service
-            for name, service in project["services"].items()
-            if active.intersection(service.get("profiles") or active)
-        }
+    if "name" not in project:  # only Compose 1 leaves it out
+        project = {**completed(project, around), "name": around.project}
+    restore_types(project)
     return project
 
 
@@ -86,16 +98,21 @@ def images_of(project: Keys) -> dict[str, Keys]:
     services = project["services"]
     tagged = _tagged_images() if any("build" in one for one in services.values()) else {}
     _remove_old_builds(tagged)
-    found: dict[tuple[str, str], Keys] = {}
+    builds = _Builds({**project, "services": services | project.get(LEAVE_OUT, {})}, tagged)
+    found: dict[str, Keys] = {}
     images = {}
     for name, service in services.items():
-        builder = builder_of(name, project)
-        key = (builder, "" if builder else service["image"])
-        if key not in found:
-            found[key] = (
-                _built(builder, services[builder]["build"], tagged) if builder else _pulled(key[1])
-            )
-        images[name] = found[key]
+        try:
+            with named_wait(f"the image of {name}"):
+                builder = builder_of(name, project)
+                image = builds.tag_of(builder) if builder else service["image"]
+                if image not in found:
+                    found[image] = inspected(image) or _pulled(image)
+        except NoDocker:
+            raise
+        except ValueError as error:
+            raise ValueError(f"service {name}: {error}; {how_to_leave_out(name)}") from None
+        images[name] = found[image]
     return images
 
 
@@ -111,38 +128,87 @@ def inspected(image: str) -> Keys | None:
 
 
 def _pulled(image: str) -> Keys:
-    if found := inspected(image):
-        return found
+    if os.environ.get(NO_PULL):
+        raise ValueError(f"the image {image} is missing; build or pull it ({NO_PULL} is set)")
     try:
-        output_of(["docker", "pull", "--quiet", "--", image])
+        output_of(["docker", "pull", "--quiet", "--", image], IMAGE_S)
     except ValueError as error:
         raise ValueError(f"the image {image} is missing; build or pull it ({error})") from None
     return inspected(image) or {}
 
 
-def _built(name: str, build: Keys, tagged: Mapping[str, str]) -> Keys:
-    """Build under a name of our own, which changes with the files and the base images."""
-    context, inline = build["context"], build.get("dockerfile_inline", "")
-    file = Path(context, build.get("dockerfile", "Dockerfile"))
-    words = [f"--{key}={build[key]}" for key in ("target", "network") if key in build]
-    for key, value in build.get("args", {}).items():
-        words += [f"--build-arg={key}={value}"] if value is not None else []
-    recipe = inline or (file.read_text(errors="replace") if file.is_file() else context)
-    instructions = _NAMES_IMAGES.findall(recipe.replace("\\\n", " "))
-    named = re.findall(r"\w[\w.-]*", " ".join([*instructions, *words]))
-    bases = {tagged[one] for one in tagged if Path(one).name.partition(":")[0] in named}
-    versions = versions_in(BuildContext(build), uses_git="git" in re.findall(r"\w+", recipe))
-    state = ascii((words, recipe, sorted(bases), versions))
-    words += ["--file", "-" if inline else str(file)] if inline or file.exists() else []
-    tag = _BUILT_NAME + sha256(state.encode()).hexdigest()[:16]
-    if found := inspected(tag):
-        return found
-    sys.stderr.write(f"building the image of {name}\n")
-    try:
-        output_of(["docker", "build", "--force-rm", "--tag", tag, *words, "--", context], inline)
-    except ValueError as error:
-        raise ValueError(f"service {name}: build has failed: {error}") from None
-    return inspected(tag) or {}
+class _Builds:
+    """Builds under names of our own, which change with the files and the base images.
+
+    The user's names stay with the user's images. So a Dockerfile that begins with the image of
+    another service is given our name for that.
+    """
+
+    def __init__(self, project: Keys, tagged: Mapping[str, str]) -> None:
+        self._project = project
+        self._theirs = {one: tagged[one] for one in tagged if not one.startswith(_BUILT_NAME)}
+        self._tags: dict[str, str] = {}
+
+    def tag_of(self, name: str, waiting: tuple[str, ...] = ()) -> str:
+        """Return today's build of a service; the builds of the `waiting` ones need it."""
+        name = builder_of(name, self._project)
+        if name in waiting:
+            raise ValueError(f"build: the images of {', '.join(waiting)} need each other")
+        if name not in self._tags:
+            self._tags[name] = self._build(name, (*waiting, name))
+        return self._tags[name]
+
+    def _in_place_of(self, image: str, waiting: tuple[str, ...]) -> str:
+        services = self._project["services"]
+        if image.startswith(SERVICE) and "build" in services.get(image.removeprefix(SERVICE), {}):
+            return self.tag_of(image.removeprefix(SERVICE), waiting)
+        builder = builder_of_image(image, self._project)
+        # A service may add to the public image whose name it takes.
+        if not builder or services[builder]["build"] == services[waiting[-1]]["build"]:
+            return image
+        return self.tag_of(builder, waiting)
+
+    def _build(self, name: str, waiting: tuple[str, ...]) -> str:
+        build = self._project["services"][name]["build"]
+        file, _, ignore_file = BuildContext(build).recipes
+        written = file.read_text("utf-8-sig", "replace") if file.is_file() else ""
+        recipe = build.get("dockerfile_inline") or written
+        recipe = with_images(recipe, build, lambda image: self._in_place_of(image, waiting))
+        options = options_of(build, self._project)
+        tag = self._tag_for(build, recipe or build["context"], options)
+        if inspected(tag):
+            return tag
+        sys.stderr.write(f"building the image of {name}\n")
+        with tempfile.TemporaryDirectory(prefix="reprise-build-") as folder:
+            if recipe != written:
+                file = Path(folder, "Dockerfile")
+                file.write_text(recipe, "utf-8")
+                if ignore_file.is_file():
+                    shutil.copy(ignore_file, f"{file}.dockerignore")
+            if Path(build["context"]).is_dir() or recipe:
+                options += ["--file", str(file)]
+            elif "dockerfile" in build:  # the context is a URL
+                options += ["--file", build["dockerfile"]]
+            command = ["docker", "build", "--force-rm", "--tag", tag, *options]
+            try:
+                output_of([*command, "--", build["context"]], IMAGE_S)
+            except ValueError as error:
+                notes = passed_over({"services": {name: {"build": build}}})
+                reasons = "; ".join([str(error), *notes])
+                raise ValueError(f"the build of {name} has failed: {reasons}") from None
+        return tag
+
+    def _tag_for(self, build: Keys, recipe: str, options: list[str]) -> str:
+        instructions = _NAMES_IMAGES.findall(recipe.replace("\\\n", " "))
+        named = re.findall(r"\w[\w.-]*", " ".join([*instructions, *options]))
+        theirs = self._theirs
+        bases = {theirs[one] for one in theirs if Path(one).name.partition(":")[0] in named}
+        uses_git = "git" in re.findall(r"\w+", recipe)
+        versions = versions_in(BuildContext(build), uses_git=uses_git)
+        for folder in further_folders(build).values():
+            versions += versions_in(BuildContext({"context": folder}), uses_git=uses_git)
+        state = ascii((options, recipe, sorted(bases), versions))
+        return _BUILT_NAME + sha256(state.encode()).hexdigest()[:16]
 
 
 def _tagged_images() -> dict[str, str]:

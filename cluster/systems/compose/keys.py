@@ -6,9 +6,11 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from cluster.systems.compose.addresses import fixed_addresses, is_used, networks_of, shared_network
 from cluster.systems.compose.left_out import how_to_leave_out
 
 Keys = Mapping[str, Any]
+SETTINGS = "x-reprise"
 
 _HONOURED = {
     *("image", "command", "entrypoint", "environment", "env_file", "user", "group_add"),
@@ -18,7 +20,10 @@ _HONOURED = {
     "network_mode",
 }
 _HONOURED_BELOW = {
-    "build": {"context", "dockerfile", "dockerfile_inline", "args", "target", "network"},
+    "build": {
+        *("context", "dockerfile", "dockerfile_inline", "args", "target", "network"),
+        *("additional_contexts", "extra_hosts", "labels", "secrets", "shm_size"),
+    },
     "deploy": {"replicas", "restart_policy"},
 }
 _REACHES_THE_HOST = (
@@ -27,6 +32,7 @@ _REACHES_THE_HOST = (
 )
 _NAMESPACES = ("network_mode", "pid", "ipc", "uts", "userns_mode", "cgroup")
 _OWN_NAMESPACE = ("", "bridge", "default", "private", "shareable")
+_ADDRESSES = ("ipv4_address", "ipv6_address")
 _REASONS = {
     "ports": "no port is published",
     "networks": "all nodes share one network",
@@ -48,44 +54,66 @@ def _problems(service: Keys, project: Keys) -> Iterator[str]:
     for key in filter(service.get, _REACHES_THE_HOST):
         yield f"{key} is refused, because it reaches outside the run; remove it"
     for key in _NAMESPACES:
+        if key == "network_mode" and shared_network(service):
+            continue
         if (value := service.get(key) or "") not in _OWN_NAMESPACE:
             yield f"{key}: {value} is refused, because each node has its own; remove it"
     if service.get("deploy", {}).get("resources", {}).get("reservations", {}).get("devices"):
         yield "deploy: devices are refused, because they reach outside the run; remove them"
     if service.get("volumes_from"):
         yield "volumes_from is not supported; name the volumes"
-    used = str(
-        [
-            one.get(key)
-            for one in project["services"].values()
-            for key in ("command", "entrypoint", "environment", "extra_hosts", "healthcheck")
-        ]
-    )
+    for key, address in _addresses_without_effect(service, project):
+        if is_used(address, project):
+            yield (
+                f"{key}: a run has one IPv4 subnet of those that ipam declares, "
+                f"and {address} is outside it; write a name for that address"
+            )
+
+
+def _addresses_without_effect(service: Keys, project: Keys) -> Iterator[tuple[str, str]]:
     for network in networks_of(service).values():
-        for key in filter(network.get, ("ipv4_address", "ipv6_address")):
-            if re.search(rf"(?<!\d){re.escape(network[key])}(?!\d)", used):
-                yield f"{key}: a run chooses the addresses; write a name for {network[key]}"
+        for key in filter(network.get, _ADDRESSES):
+            if network[key] not in fixed_addresses(project)[1].values():
+                yield key, network[key]
 
 
 def builder_of(name: str, project: Keys) -> str:
     """Return the first service that builds the image of the service `name`; ``""``: none does."""
-    services = project["services"]
-    key = "build" if "build" in services[name] else "image"
-    builders = sorted(one for one in services if "build" in services[one])
-    return next((one for one in builders if services[one].get(key) == services[name][key]), "")
+    services: Keys = project["services"]
+    if "build" not in services[name]:
+        return builder_of_image(services[name]["image"], project)
+    return min(one for one in services if services[one].get("build") == services[name]["build"])
 
 
-def networks_of(service: Keys) -> dict[str, Keys]:
-    """Return the keys of a service in each of its networks."""
-    given = service.get("networks") or {"default": None}
-    return {name: keys or {} for name, keys in given.items()}
+def builder_of_image(image: str, project: Keys) -> str:
+    """Return the first service whose build Compose would call `image`; ``""``: there is none."""
+    for name, service in sorted(project["services"].items()):
+        if "build" in service:
+            generated = [f"{project.get('name')}{sign}{name}" for sign in "-_"]
+            names = [service["image"]] if service.get("image") else generated
+            if _short_name(image) in map(_short_name, [*names, *service["build"].get("tags", ())]):
+                return str(name)
+    return ""
+
+
+def _short_name(image: str) -> str:
+    return image.removeprefix("docker.io/").removeprefix("library/").removesuffix(":latest")
+
+
+def extra_hosts_of(keys: Keys) -> dict[str, str]:
+    """Return the ``extra_hosts`` of a service or a build: name -> address."""
+    given = keys.get("extra_hosts", {})
+    if isinstance(given, Mapping):
+        return dict(given)
+    return dict(re.split("[=:]", one, maxsplit=1) for one in given)
 
 
 def passed_over(project: Keys) -> list[str]:
     """Return a sentence that names the keys without effect; none if all have one."""
     services = project["services"].values()
     keys = {key for service in services for key in _passed_over(service)}
-    if len({frozenset(networks_of(service)) for service in services}) > 1:
+    keys |= {key for one in services for key, _ in _addresses_without_effect(one, project)}
+    if len({frozenset(networks_of(one)) for one in services if not shared_network(one)}) > 1:
         keys.add("networks")
     for table in ("networks", "volumes"):
         for one in (project.get(table) or {}).values():
@@ -94,6 +122,8 @@ def passed_over(project: Keys) -> list[str]:
                 for key, value in (one or {}).items()
                 if value and key != "name" and value not in ("bridge", "local")
             }
+    if fixed_addresses(project)[1] and len(project["networks"]) == 1:
+        keys.discard("networks.ipam")
     named = [f"{key} ({_REASONS[key]})" if key in _REASONS else key for key in sorted(keys)]
     return [f"keys without effect: {', '.join(named)}"] if named else []
 
@@ -101,7 +131,8 @@ def passed_over(project: Keys) -> list[str]:
 def _passed_over(service: Keys) -> Iterator[str]:
     for key, value in service.items():
         if key == "networks":
-            yield from {one for keys in networks_of(service).values() for one in keys} - {"aliases"}
+            given = {one for keys in networks_of(service).values() for one in keys}
+            yield from given - {"aliases", *_ADDRESSES}
         elif key in _HONOURED_BELOW:
             others = value.keys() - _HONOURED_BELOW[key]
             yield from (f"{key}.{one}" for one in others if value[one])

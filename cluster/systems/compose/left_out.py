@@ -30,4 +30,4 @@ def without_left_out(project: Mapping[str, Any]) -> dict[str, Any]:
     for name, service in kept.items():
         if service.get("image") in builds:
             kept[name] = {"build": builds[service["image"]], **service}
-    return {**project, "services": kept}
+    return {**project, "services": kept, LEAVE_OUT: gone}  # others may be built from these

@@ -18,9 +18,15 @@ import msgspec
 from cluster.systems.compose.deployment import Deployment
 from cluster.systems.compose.engine import NoDocker, images_of, resolved
 from cluster.systems.compose.left_out import left_out, without_left_out
-from cluster.systems.compose.privacy import sorted_out
+from cluster.systems.compose.logins import password_files
+from cluster.systems.compose.privacy import (
+    private_overrides,
+    refuse_secrets_in_settings,
+    sorted_out,
+)
 from cluster.systems.compose.reader import check, deployment_of
-from cluster.systems.compose.surroundings import Surroundings
+from cluster.systems.compose.settings import check_settings
+from cluster.systems.compose.surroundings import CHOOSE_SERVICES, PROJECT_NAME, Surroundings
 from cluster.systems.compose.used_files import used_files
 from cluster.user_cache import cache_folder
 
@@ -50,26 +56,31 @@ def forget_deployments() -> None:
     _read.clear()
 
 
-def load_deployment(path: Path) -> Deployment:
-    """Return what the file at an absolute `path` means. Raises ValueError and OSError."""
+def load_deployment(path: Path, *, as_up: bool = True) -> Deployment:
+    """Return what the file at an absolute `path` means. Raises ValueError and OSError.
+
+    `as_up` is false for the runs of earlier releases. They read no override file, chose all
+    addresses, and gave overlapping mounts separate copies.
+    """
     if _given:
         return _given[0]
-    files = [path, *filter(Path.is_file, [path.with_name(".env")])]
+    around = Surroundings(path, as_up=as_up)
+    files = [path, *filter(Path.is_file, [*around.parts[1:], path.with_name(".env")])]
     text = "\n".join(file.read_text(errors="replace") for file in files)
-    words = {*re.findall(r"\w+", text), "COMPOSE_PROFILES", "COMPOSE_ENV_FILES"}
-    inputs = _hash((text, sorted(one for one in os.environ.items() if one[0] in words)))
+    words = {*re.findall(r"\w+", text), *CHOOSE_SERVICES, "COMPOSE_ENV_FILES"}
+    shell = sorted(one for one in os.environ.items() if one[0] in words)
+    inputs = _hash((text, shell, around.project, as_up))
     if path not in _read or _read[path][0] != inputs:
-        _read[path] = (inputs, _deployment(path, text, inputs))
+        _read[path] = (inputs, _deployment(path, around, text, inputs))
     return _read[path][1]
 
 
-def _deployment(path: Path, text: str, inputs: str) -> Deployment:
+def _deployment(path: Path, around: Surroundings, text: str, inputs: str) -> Deployment:
     file = cache_folder() / "compose" / _hash(path)
     last, notes = _remembered(file), []
     is_known = last.inputs == inputs and not _READS_OTHER_FILES.search(text)
-    around = Surroundings(path)
     with _masking_errors(around, {"services": {}}):
-        whole = last.project if is_known else {**resolved(path)}
+        whole = last.project if is_known else {**resolved(around)}
     project = without_left_out(whole)
     with _masking_errors(around, project):
         check(project)
@@ -79,20 +90,26 @@ def _deployment(path: Path, text: str, inputs: str) -> Deployment:
             if _image_keys(project) != _image_keys(without_left_out(last.project)):
                 raise
             images, notes = last.images, [_WITHOUT_DOCKER]
-        found = deployment_of(project, images)
+        found = deployment_of(project, images, as_up=around.as_up)
     _remember(file, _Answers(inputs, whole, images))
     if gone := left_out(whole):
         notes.append(f"left out: {', '.join(gone)}")
-    for override in sorted({*path.parent.glob("*.override.y*ml")} - {path}):
-        notes.append(f"{override.name} is not read; merge the files with `docker compose config`")
     missing = sorted({one for one in found.host_paths() if not Path(one).exists()})
     notes += [f"{one} does not exist, so an empty folder is mounted" for one in missing]
     files, private_files = used_files(around, project, found.host_paths())
     taken, secrets = sorted_out(around, whole, found.containers)
+    private_files += private_overrides(around, secrets)
+    private_files += map(str, password_files(found.containers.values()))
+    variables = {name: os.environ.get(name) for name in sorted(around.names)}
+    if around.as_up:
+        refuse_secrets_in_settings(around, taken)
+        variables[PROJECT_NAME] = around.project
+    with _masking_errors(around, project):
+        check_settings(found)
     return msgspec.structs.replace(
         found,
         notes=(*found.notes, *notes),
-        variables={name: os.environ.get(name) for name in sorted(around.names)},
+        variables=variables,
         files=tuple(files),
         private_files=tuple(private_files),
         taken=taken,

@@ -4,20 +4,26 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from cluster.masking.mask import Secrets, is_ordinary
 from cluster.masking.recognition import is_harmless, is_key, passwords_of, passwords_of_file
 from cluster.systems.compose.deployment import Container, Taken
-from cluster.systems.compose.keys import Keys
+from cluster.systems.compose.keys import SETTINGS, Keys
 from cluster.systems.compose.logins import login_of
-from cluster.systems.compose.reader import SETTINGS
 from cluster.systems.compose.settings import KEEP_VARIABLES
-from cluster.systems.compose.surroundings import Surroundings, text_of
+from cluster.systems.compose.surroundings import (
+    CHOOSE_SERVICES,
+    PROJECT_NAME,
+    Surroundings,
+    text_of,
+)
 
 _SECRET_CHARACTERS_MAX = 1 << 14
 """So much of a secret file is searched for passwords."""
+_MASKED_KEYS = ("user", "password", "database", "client", "ready", "setup", "after_start", "repair")
+"""The other keys of ``x-reprise`` become names of folders, groups and checkers."""
 
 
 def secret_files(project: Keys) -> dict[str, Path]:
@@ -45,10 +51,11 @@ def sorted_out(
     passwords = {*_passwords_in_use(project, containers)}
     passwords.update(value for name, value in pairs if is_key(name, value))
     passwords.update(*map(passwords_of, tables))
+    passwords.update(_passwords_of_overrides(around))
     passwords.update(*(passwords_of_file(text[:_SECRET_CHARACTERS_MAX]) for text in files.values()))
 
     def is_stored(name: str, value: str) -> bool:
-        if name in listed or name == "COMPOSE_PROFILES":
+        if name in (*listed, *CHOOSE_SERVICES, PROJECT_NAME):
             return True
         return is_harmless(name, value) and (value not in passwords or is_ordinary(value))
 
@@ -69,9 +76,42 @@ def sorted_out(
     return tuple(taken), Secrets(tuple(sorted(passwords - shown)), tuple(sorted(values - shown)))
 
 
+def private_overrides(around: Surroundings, secrets: Secrets) -> list[str]:
+    """Return the merged files that add a password; people keep their own logins there."""
+    public = text_of(around.parts[0])
+    added = [one for one in secrets.passwords if one not in public and not is_ordinary(one)]
+    return [
+        str(file)
+        for file in around.merged
+        if any(one in text_of(file).replace("$$", "$") for one in added) and file != around.parts[0]
+    ]
+
+
+def _passwords_of_overrides(around: Surroundings) -> Iterator[str]:
+    for file in {*around.merged} - {around.parts[0]}:
+        for name, value in around.written_in(file):
+            yield from [value] if is_key(name, value) else passwords_of({name: value})
+
+
+def refuse_secrets_in_settings(around: Surroundings, taken: Sequence[Taken]) -> None:
+    """Raise ValueError if a value that must not be stored is in a key that a run shows."""
+    hidden = {one.label for one in taken if not one.is_stored}
+    for key, name in around.named_in_settings():
+        if key not in _MASKED_KEYS and f"${name}" in hidden:
+            raise ValueError(
+                f"{SETTINGS}: {key} is stored with a run, but ${name} may be secret; if it is "
+                f"not, add `{KEEP_VARIABLES}: [{name}]` to {SETTINGS} at the top"
+            )
+
+
 def _has_only_addresses(value: str, containers: Mapping[str, Container]) -> bool:
     """Stars for the address of one node would give an error about it a cause of its own."""
-    names = {name for one in containers.values() for name in one.names}
+    names = {
+        name
+        for one in containers.values()
+        for name in (*one.names, *one.generated_names, one.address)
+        if name
+    }
     return names.issuperset(re.split(r"[\s,;=]+", re.sub(r"\b[a-z]+://|:\d{1,5}\b/?", "", value)))
 
 

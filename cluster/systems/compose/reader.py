@@ -15,17 +15,19 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from cluster.systems.compose.addresses import networks_of, shared_network, with_addresses
 from cluster.systems.compose.deployment import BUILT, Container, Deployment, Health, Mount
 from cluster.systems.compose.keys import (
+    SETTINGS,
     Keys,
     builder_of,
-    networks_of,
+    extra_hosts_of,
     passed_over,
     refuse_what_cannot_run,
 )
 from cluster.systems.compose.left_out import how_to_leave_out
+from cluster.systems.compose.overlaps import with_overlaps
 
-SETTINGS = "x-reprise"
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _UNITS_S = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 _HEALTH_S = 30.0
@@ -45,22 +47,45 @@ def check(project: Keys) -> None:
             raise ValueError(f"service {name}: {error}; {how_to_leave_out(name)}") from None
 
 
-def deployment_of(project: Keys, images: Mapping[str, Keys]) -> Deployment:
+def deployment_of(project: Keys, images: Mapping[str, Keys], *, as_up: bool = True) -> Deployment:
     """Return what a `project` means that passes `check`. Raises ValueError.
 
-    `images` has for each service what ``docker image inspect`` says about its image.
+    `images` has for each service what ``docker image inspect`` says about its image. For `as_up`
+    see `cluster.systems.compose.loading.load_deployment`.
     """
-    containers = {}
+    containers: dict[str, Container] = {}
     for name in _in_order(project["services"]):
         for node in _nodes_of(name, project):
             try:
-                containers[node] = _container(node, name, images[name], project)
+                own = _container(node, name, images[name], project)
+                containers[node] = _in_shared_network(own, containers, project)
             except ValueError as error:
                 raise ValueError(f"service {name}: {error}; {how_to_leave_out(name)}") from None
+    containers = _with_shared_mounts(containers)
+    if as_up:
+        containers = with_addresses(with_overlaps(containers), project)
     return Deployment(
-        containers=_with_shared_mounts(containers),
+        containers=containers,
         settings=_settings(project),
         notes=tuple(passed_over(project)),
+    )
+
+
+def _in_shared_network(
+    own: Container, earlier: Mapping[str, Container], project: Keys
+) -> Container:
+    """Follow ``network_mode: service:``, which also shares the host name and /etc/hosts."""
+    if not (service := shared_network(project["services"][own.service])):
+        return own
+    if not (nodes := _nodes_of(service, project)):
+        raise ValueError(f"network_mode: the service {service} does not run")
+    owner = earlier[nodes[0]]
+    return replace(
+        own,
+        network_of=owner.network_of or nodes[0],
+        names=(owner.names[0], *own.names),
+        environment={**own.environment, "HOSTNAME": owner.names[0]},
+        extra_hosts=owner.extra_hosts,
     )
 
 
@@ -84,6 +109,7 @@ def _nodes_of(name: str, project: Keys) -> list[str]:
 def _dependencies(service: Keys) -> dict[str, Any]:
     given = service.get("depends_on", {})
     linked = [link.partition(":")[0] for link in service.get("links", ())]
+    linked += filter(None, [shared_network(service)])
     found = dict.fromkeys([*linked, *given], "service_started")
     if isinstance(given, Mapping):
         found |= {name: keys["condition"] for name, keys in given.items()}
@@ -115,7 +141,8 @@ def _container(node: str, name: str, image: Keys, project: Keys) -> Container:
         further_groups=tuple(map(str, service.get("group_add", ()))),
         folder=service.get("working_dir") or usual.get("WorkingDir") or "/",
         names=tuple(dict.fromkeys(_names(node, name, project))),
-        extra_hosts=_extra_hosts(service.get("extra_hosts", {})),
+        generated_names=_generated_names(node, name, project),
+        extra_hosts=extra_hosts_of(service),
         mounts=_mounts(service, usual, project),
         read_only=bool(service.get("read_only")),
         stop_signal=_signal(str(service.get("stop_signal") or usual.get("StopSignal") or "TERM")),
@@ -178,10 +205,11 @@ def _names(node: str, name: str, project: Keys) -> Iterator[str]:
         yield from (link[-1] for link in links if link[0] == name)
 
 
-def _extra_hosts(given: Keys | Sequence[str]) -> dict[str, str]:
-    if isinstance(given, Mapping):
-        return dict(given)
-    return dict(re.split("[=:]", one, maxsplit=1) for one in given)
+def _generated_names(node: str, name: str, project: Keys) -> tuple[str, ...]:
+    if "name" not in project or "container_name" in project["services"][name]:
+        return ()
+    parts = (project["name"], name, str(_nodes_of(name, project).index(node) + 1))
+    return "-".join(parts), "_".join(parts)
 
 
 def _signal(word: str) -> int:

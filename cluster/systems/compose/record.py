@@ -17,7 +17,13 @@ from cluster.systems.compose.deployment import BUILT, Deployment, Taken
 from cluster.systems.compose.engine import NoDocker, inspected
 from cluster.systems.compose.loading import load_deployment
 from cluster.systems.compose.privacy import sorted_out
-from cluster.systems.compose.surroundings import DOT_ENV, Surroundings
+from cluster.systems.compose.surroundings import (
+    DOT_ENV,
+    PROJECT_NAME,
+    Surroundings,
+    name_copy,
+    text_of,
+)
 
 _HASH_ROUNDS = 20_000
 """Makes each guess at a password cost some milliseconds."""
@@ -70,7 +76,8 @@ def files_of_values(record: DeploymentRecord) -> set[str]:
 def stand_ins(record: DeploymentRecord, system: Path) -> dict[Path, str]:
     """Return a text for each ``env_file``: the stored values, and the others from the shell."""
     around = Surroundings(compose_file(record, system))
-    texts = dict.fromkeys(around.env_files, "")
+    recorded = [one.env_file for one in record.taken if one.env_file]
+    texts = dict.fromkeys([*around.env_files, *recorded], "")
     for one in record.taken:
         value = one.value if one.is_stored else os.environ.get(one.name)
         if one.env_file in texts and value is not None:
@@ -86,13 +93,8 @@ def restore(record: DeploymentRecord, system: Path) -> Differences:
     file = compose_file(record, system)
     if not file.is_file() or file.suffix in (".py", ".toml"):
         return Differences([], [])  # the run is repeated with another kind of system
-    text, around = file.read_text(errors="replace"), Surroundings(file)
-    variables = {name: value for name, value in record.variables.items() if value is not None}
-    if not around.dot_env:  # else it holds as it is: its edit may be the fix
-        filled = (one for one in record.taken if one.is_stored and not one.env_file)
-        variables |= {one.name: one.value for one in filled}
-    for name in sorted(variables.keys() & around.names):
-        os.environ.setdefault(name, variables[name])
+    around = _restore_variables(record, file)
+    text = "\n".join(map(text_of, around.merged))
     for name, image_id in record.images.items():
         with suppress(NoDocker):  # loading tells whether it is needed
             if not name.startswith(BUILT) and name in text.split() and not inspected(name):
@@ -101,7 +103,7 @@ def restore(record: DeploymentRecord, system: Path) -> Differences:
                     "build, load or pull it"
                 )
     try:
-        deployment = load_deployment(file)
+        deployment = load_deployment(file, as_up=around.as_up)
     except ValueError as error:
         known, _ = sorted_out(around, {"services": {}}, {})
         lacks = _left_out([one for one in record.taken if not one.secret_file], known, around)
@@ -114,6 +116,22 @@ def restore(record: DeploymentRecord, system: Path) -> Differences:
     ]
     changed += _changed_variables(record, deployment)
     return Differences(changed, _left_out(record.taken, deployment.taken, around))
+
+
+def _restore_variables(record: DeploymentRecord, file: Path) -> Surroundings:
+    variables = {name: value for name, value in record.variables.items() if value is not None}
+    as_up = PROJECT_NAME in variables  # earlier releases did not store it
+    if as_up:
+        name_copy(file, variables[PROJECT_NAME])
+    around = Surroundings(file, as_up=as_up)
+    if not around.dot_env:  # else it holds as it is: its edit may be the fix
+        filled = (one for one in record.taken if one.is_stored and not one.env_file)
+        variables |= {one.name: one.value for one in filled}
+    # COMPOSE_FILE may bring further files, which name further variables.
+    while missing := (variables.keys() & around.names) - os.environ.keys():
+        os.environ.update({name: variables[name] for name in sorted(missing)})
+        around = Surroundings(file, as_up=as_up)
+    return around
 
 
 def _changed_variables(record: DeploymentRecord, deployment: Deployment) -> list[str]:

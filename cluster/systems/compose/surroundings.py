@@ -9,13 +9,25 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
+from zlib import crc32
+
+from cluster.systems.compose.keys import SETTINGS
 
 DOT_ENV = ".env"
+PROJECT_NAME = "COMPOSE_PROJECT_NAME"
+CHOOSE_SERVICES = ("COMPOSE_PROFILES", "COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR")
+_USUAL_NAME = re.compile(r"(docker-)?compose\.ya?ml")
+_OVERRIDES = (
+    *("compose.override.yml", "compose.override.yaml"),
+    *("docker-compose.override.yml", "docker-compose.override.yaml"),
+)
+"""Compose reads the first of these that exists."""
 _OF_EACH_SHELL = ("HOME", "PATH", "PWD", "USER")
 _NAMED = re.compile(r"\$\{?([A-Za-z_]\w*)")
-_FILLED = re.compile(r"\$\$|\$(\w+)|\$\{(\w+)(?::?([-?])((?:[^{}]|\{[^{}]*\})*))?\}")
+_FILLED = re.compile(r"\$\$|\$(\w+)|\$\{(\w+)(?:(:?)([-?+])((?:[^{}]|\{[^{}]*\})*))?\}")
 _ASSIGNMENT = re.compile(
     r"""^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*(?:$|([=:])[ \t]*"""
     r"""(?:'((?:\\.|[^'\\])*)'|"((?:\\.|[^"\\])*)"|(.*?)(?:[ \t]+\#.*|[ \t]*)$))""",
@@ -27,12 +39,14 @@ _ESCAPES = {"n": "\n", "r": "\r", "t": "\t", "$": "$$"}
 class Surroundings:
     """Those of the compose file at `path`. Files that are missing or damaged count as empty."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, *, as_up: bool = True) -> None:
+        """For `as_up` see `cluster.systems.compose.loading.load_deployment`."""
+        self.as_up = as_up
         self.folder = path.parent
-        self.names = {"COMPOSE_PROFILES"}
+        self.names = {*CHOOSE_SERVICES}
         """The variables that are filled in, or handed on to a container or a build."""
         self.parts: list[Path] = []
-        """The compose file, and those that it extends or includes."""
+        """The compose file, and those that are merged with it, extended or included."""
         self.env_files: dict[str, dict[str, str]] = {}
         """Each ``env_file``, by the way to it from `folder` -> its variables."""
         self.secret_files: list[Path] = []
@@ -40,35 +54,81 @@ class Surroundings:
         self.dot_env: dict[str, str] = {}
         for name in (DOT_ENV, *filter(None, os.getenv("COMPOSE_ENV_FILES", "").split(","))):
             self.dot_env |= self._variables_in(self.folder / name)
-        self._read(path)
+        self.merged = self._merged_with(Path(os.path.normpath(path))) if as_up else [path]
+        """The files that Compose is given, in their order."""
+        self._trees: dict[Path, Any] = {}
+        for file in (path, *self.merged):
+            self._read(file)
         self.names.difference_update(_OF_EACH_SHELL)
+        self.project = self._project_name(path) if as_up else "reprise"
+        if as_up:
+            self.names.discard(PROJECT_NAME)  # a run stores `project`, wherever that came from
+
+    def variables(self) -> dict[str, str]:
+        """Return the variables that Compose fills in."""
+        return {**self.dot_env, **os.environ}
+
+    def value_of(self, name: str) -> str:
+        """Return one of the variables that control Compose itself."""
+        return (self.variables() if self.as_up else os.environ).get(name, "")
+
+    def named_in_settings(self) -> Iterator[tuple[str, str]]:
+        """Yield each key of an ``x-reprise`` with each variable that its value names."""
+        for outer, settings in _entries([*self._trees.values()]):
+            if outer == SETTINGS and isinstance(settings, dict):
+                for key, value in settings.items():
+                    yield from ((key, one) for one in _NAMED.findall(str(value).replace("$$", "")))
+
+    def written_in(self, file: Path) -> Iterator[tuple[str, str]]:
+        """Yield the variables whose values stand in one of `parts`, also of inactive services."""
+        for key, table in _entries(self._trees.get(file)):
+            if key in ("environment", "args"):
+                lines = table if isinstance(table, list) else ()
+                pairs = [*_entries(table), *(str(one).partition("=")[::2] for one in lines)]
+                yield from ((name, str(one)) for name, one in pairs if not _NAMED.search(str(one)))
+
+    def _merged_with(self, path: Path) -> list[Path]:
+        names = self.value_of("COMPOSE_FILE").split(self.value_of("COMPOSE_PATH_SEPARATOR") or ":")
+        listed = [Path(os.path.normpath(self.folder / name)) for name in names if name]
+        if path in listed:
+            return listed
+        overrides = [*filter(Path.is_file, map(path.with_name, _OVERRIDES))]
+        return [path, *overrides[:1]] if _USUAL_NAME.fullmatch(path.name) else [path]
+
+    def _project_name(self, path: Path) -> str:
+        trees = [self._trees.get(file) for file in reversed(self.merged)]
+        written = next(
+            (one["name"] for one in trees if isinstance(one, dict) and "name" in one), ""
+        )
+        name = (
+            self.value_of(PROJECT_NAME)
+            or filled_in(str(written), self.variables())
+            or os.environ.get(_variable_for(path), self.merged[0].parent.name)
+        )
+        return re.sub(r"[^a-z0-9_-]", "", name.lower()).lstrip("_-") or "default"
 
     def _read(self, file: Path) -> None:
-        import yaml  # noqa: PLC0415 - other systems start faster without it
-
         file = Path(os.path.normpath(file))
         if file in self.parts:
             return
         self.parts.append(file)
-        try:
-            tree = yaml.load(text_of(file), yaml.BaseLoader)  # noqa: S506 - it makes only strings
-        except yaml.YAMLError:
-            return  # Compose says what is wrong
+        self._trees[file] = tree = _tree_of(text_of(file))
+        folder = self.merged[0].parent if file in self.merged else file.parent
         self.names.update(_NAMED.findall(str(tree).replace("$$", "")))
         for key, value in _entries(tree):
             if key in ("environment", "args"):
                 self.names.update(_handed_on(value))
             elif key == "env_file":
                 for name in self._paths(value):
-                    self._read_env_file(file.parent, name)
+                    self._read_env_file(folder, name)
             elif key == "secrets":
                 named = [name for its_key, name in _entries(value) if its_key == "file"]
-                self.secret_files += [file.parent / name for name in self._paths(named)]
+                self.secret_files += [folder / name for name in self._paths(named)]
             elif key == "extends" and isinstance(value, dict):
                 for name in self._paths(value.get("file")):
-                    self._read(file.parent / name)
+                    self._read(folder / name)
         for name in self._paths(tree.get("include") if isinstance(tree, dict) else None):
-            self._read(included := file.parent / name)
+            self._read(included := folder / name)
             if included.with_name(DOT_ENV).is_file():
                 self._read_env_file(included.parent, DOT_ENV)
 
@@ -81,7 +141,7 @@ class Surroundings:
             return [path for one in given for path in self._paths(one)]
         if isinstance(given, dict):
             return self._paths(given.get("path"))
-        filled = _filled(given or "", {**self.dot_env, **os.environ})
+        filled = filled_in(given or "", self.variables())
         return [os.path.expanduser(filled)] if filled else []  # noqa: PTH111 - never raises
 
     def _variables_in(self, file: Path) -> dict[str, str]:
@@ -92,10 +152,21 @@ class Surroundings:
                 # Names are stored, and what follows a dollar may be the rest of a password.
                 self.names.update(one for one in _NAMED.findall(text) if one in os.environ)
                 known = {**self.dot_env, **found, **os.environ}
-                found[name] = literal.replace("\\'", "'") or _filled(text, known)
+                found[name] = literal.replace("\\'", "'") or filled_in(text, known)
             elif name in os.environ:
                 self.names.add(name)
         return found
+
+
+def name_copy(path: Path, project: str) -> None:
+    """Let the copy of a compose file at `path` have the name of its original's project, and not
+    that of its folder. Workers inherit this.
+    """
+    os.environ[_variable_for(path)] = project
+
+
+def _variable_for(path: Path) -> str:
+    return f"{PROJECT_NAME}_{crc32(os.fsencode(os.path.realpath(path)))}"
 
 
 def text_of(file: Path) -> str:
@@ -104,6 +175,16 @@ def text_of(file: Path) -> str:
         return file.read_text("utf-8-sig", "surrogateescape") if file.is_file() else ""
     except OSError:
         return ""
+
+
+@lru_cache(maxsize=32)
+def _tree_of(text: str) -> Any:
+    import yaml  # noqa: PLC0415 - other systems start faster without it
+
+    try:
+        return yaml.load(text, yaml.BaseLoader)  # noqa: S506 - it makes only strings
+    except yaml.YAMLError:
+        return None  # Compose says what is wrong
 
 
 def _entries(tree: Any) -> Iterator[tuple[str, Any]]:
@@ -122,11 +203,20 @@ def _handed_on(variables: Any) -> list[str]:
     return [name for name, value in _entries(variables) if value in ("", "null", "~")]
 
 
-def _filled(text: str, variables: Mapping[str, str]) -> str:
+def filled_in(text: str, variables: Mapping[str, str], *, is_strict: bool = False) -> str:
+    """Return `text` with its variables. With `is_strict`, as in a compose file, an unknown ``$A``
+    is empty and an unknown ``${A?}`` raises ValueError.
+    """
+
     def value(named: re.Match[str]) -> str:
-        bare, braced, sign, default = named.groups()
+        bare, braced, colon, sign, other = named.groups()
         if not braced:
-            return variables.get(bare, named[0]) if bare else "$"
-        return variables.get(braced) or (_filled(default, variables) if sign == "-" else "")
+            return variables.get(bare, "" if is_strict else named[0]) if bare else "$"
+        is_set = bool(variables.get(braced)) if colon else braced in variables
+        if sign == "?" and is_strict and not is_set:
+            raise ValueError(f"the variable {braced} is required; set it")
+        if sign == ("+" if is_set else "-"):
+            return filled_in(other, variables, is_strict=is_strict)
+        return variables.get(braced, "")
 
     return _FILLED.sub(value, text)

@@ -9,7 +9,9 @@ from pathlib import Path
 
 from cluster.systems.compose.host_files import BuildContext, paths_in
 from cluster.systems.compose.keys import Keys
+from cluster.systems.compose.left_out import LEAVE_OUT
 from cluster.systems.compose.privacy import secret_files
+from cluster.systems.compose.recipes import further_folders
 from cluster.systems.compose.surroundings import DOT_ENV, Surroundings, text_of
 
 _WORD = re.compile(r"(?<![\w./-])[\w.][\w./-]*")
@@ -21,8 +23,11 @@ def used_files(
 ) -> tuple[list[str], list[str]]:
     """Return the files, the compose file first; and those of which a run keeps only the hash."""
     path = around.parts[0]
-    builds = {str(one.get("build")): one.get("build") for one in project["services"].values()}
+    services = [*project["services"].values(), *project.get(LEAVE_OUT, {}).values()]
+    builds = {str(one.get("build")): one.get("build") for one in services}
     contexts = [BuildContext(build) for build in builds.values() if build]
+    for build in filter(None, builds.values()):
+        contexts += [BuildContext({"context": one}) for one in further_folders(build).values()]
     given = {*around.parts, *map(Path, mounts), *(one for each in contexts for one in each.recipes)}
     needed, ignored, public = set[Path](), set[Path](), {*around.parts}
     for context in contexts:
@@ -36,7 +41,7 @@ def used_files(
         # A mount of the whole project does not say that its ignored files are meant.
         is_whole = any(context.folder.is_relative_to(mount) for context in contexts)
         (needed if is_whole else public).update(files)
-    words = _WORD.findall(_COMMENT.sub("", text_of(path)))
+    words = _WORD.findall(_COMMENT.sub("", "\n".join(map(text_of, around.merged))))
     named = {Path(os.path.normpath(path.parent / word)) for word in words} - ignored
     secret = {path.parent / name for name in (DOT_ENV, *around.env_files)}
     for place in (*around.secret_files, *secret_files(project).values()):

@@ -9,14 +9,18 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
+import os
 import shutil
 import subprocess
 import tempfile
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.command_name import CALLED
+from cluster.systems.compose.engine import NO_PULL
+from cluster.worlds.docker.waits import await_image
 from cluster.worlds.docker.wheels import IMAGE
 from cluster.worlds.errors import WorldFailed, WorldMissing
 
@@ -59,10 +63,14 @@ def base_image(client: DockerClient, wanted: str, say: Callable[[str], None]) ->
     known = known_base(client, wanted)
     if known is not None:
         return known
+    if os.environ.get(NO_PULL):
+        if wanted:
+            raise WorldMissing(f"the image {wanted} does not exist, and {NO_PULL} is set")
+        return _bootstrap(client, say)
     reference = wanted or OFFICIAL
     say(f"pulling {reference}")
     try:
-        client.images.pull(reference)
+        await_image(f"pull {reference}", partial(client.images.pull, reference))
     except APIError as error:
         if wanted:
             raise WorldMissing(
@@ -108,9 +116,8 @@ def _bootstrap(client: DockerClient, say: Callable[[str], None]) -> str:
                 f"mmdebstrap cannot make a base from {sources}:\n{done.stderr.strip()[-2000:]}"
             )
         name, _, hashed = tag.partition(":")
-        client.api.import_image_from_file(
-            str(archive), name, hashed, changes=[f"ENV {PATH}", f"LABEL {LABEL}"]
-        )
+        load = partial(client.api.import_image_from_file, changes=[f"ENV {PATH}", f"LABEL {LABEL}"])
+        await_image(f"import {tag}", partial(load, str(archive), name, hashed))
     return tag
 
 

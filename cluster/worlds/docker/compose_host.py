@@ -60,7 +60,7 @@ class ComposeHost(ContainerHost):
         if self._newest is not None:
             self._newest.signal_command(self.files.container.stop_signal)
 
-    def _launch(
+    def _launch_container(
         self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
     ) -> RunningProgram:
         if self.is_running:

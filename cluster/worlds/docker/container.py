@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.worlds.docker.exit_status import exit_code_of
+from cluster.worlds.docker.waits import DAEMON_S
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.process.host import AwaitedProcess, ExitCallback
 
@@ -70,7 +71,10 @@ class ContainerProcess(AwaitedProcess):
     async def _finish(self, ended_ns: int) -> None:
         code = await self._kernel_exit_code()
         if code is None:
-            code = int((await asyncio.to_thread(self._container.wait))["StatusCode"])
+            code = -signal.SIGKILL
+            with contextlib.suppress(OSError):  # it has ended, even if the daemon does not say how
+                status = await asyncio.to_thread(self._container.wait, timeout=DAEMON_S)
+                code = int(status["StatusCode"])
         self._report_end(_SIGNALLED - code if code > _SIGNALLED else code, ended_ns)
 
     async def _kernel_exit_code(self) -> int | None:

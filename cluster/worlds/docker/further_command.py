@@ -12,11 +12,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.worlds.docker.system_program import ContainerProgram, FollowedProgram, copy_output
+from cluster.worlds.docker.waits import DAEMON_S
 
 if TYPE_CHECKING:
     from docker import DockerClient
 
 _LOOK_S = 0.02
+_ASK_AGAIN_S = 5
 _KILLED = 137
 """Docker's exit code after SIGKILL."""
 
@@ -62,15 +64,20 @@ class FurtherCommand(FollowedProgram):
         api, container = self._api, str(self._beside.container.id)
         made = api.exec_create(container, [*command], environment=dict(environment))["Id"]
         copying = copy_output(api.exec_start(made, stream=True), self._output)
+        end_s = time.monotonic() + DAEMON_S
         while (state := api.exec_inspect(made))["ExitCode"] is None:
             self.pid = state["Pid"]
             if self._killed:  # perhaps before it had a process
                 self.kill()
+            if self.pid and self.members():
+                end_s = time.monotonic() + DAEMON_S
+            elif time.monotonic() > end_s:
+                raise TimeoutError(f"Docker has not reported on this command for {DAEMON_S} s")
             if self.pid and copying.is_alive():
-                copying.join()
+                copying.join(_ASK_AGAIN_S)
             else:
                 time.sleep(_LOOK_S)
-        copying.join()
+        copying.join(DAEMON_S)
         return int(state["ExitCode"])
 
 

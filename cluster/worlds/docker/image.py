@@ -15,11 +15,13 @@ import tomllib
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.worlds.docker.base import base_image, has_image, known_base
 from cluster.worlds.docker.command_output import output_of
+from cluster.worlds.docker.waits import await_image
 from cluster.worlds.docker.wheels import IMAGE, ImagePython, make_wheels, pins
 from cluster.worlds.errors import WorldFailed
 
@@ -151,7 +153,8 @@ def _build(client: DockerClient, context: Path, dockerfile: str, base: str, tag:
 
     shutil.copy(IMAGE / dockerfile, context / "Dockerfile")
     try:
-        client.images.build(
+        build = partial(
+            client.images.build,
             path=str(context),
             tag=tag,
             buildargs={"BASE_IMAGE": base},
@@ -159,6 +162,7 @@ def _build(client: DockerClient, context: Path, dockerfile: str, base: str, tag:
             rm=True,
             forcerm=True,
         )
+        await_image(f"build {tag}", build)
     except BuildError as error:
         log = "".join(line.get("stream", "") for line in error.build_log)
         raise WorldFailed(f"{tag} could not be built: {error}\n{log[-2000:]}") from None

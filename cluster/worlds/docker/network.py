@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from cluster.worlds.docker.cleanup import labels
+from cluster.worlds.docker.cleanup import HARNESS, labels
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.network import NodeInterface
 
@@ -26,6 +26,10 @@ POOL = ipaddress.IPv4Network("10.213.0.0/16")
 """Each run gets a /24 of this range."""
 FIRST_HOST = 11
 """The last byte of the first node's address."""
+
+
+class SubnetBusy(WorldFailed):
+    """Another run has the subnet that a compose file asks for."""
 
 
 def free_subnets(taken: Iterable[Subnet]) -> Iterable[Subnet]:
@@ -56,24 +60,57 @@ def make_network(
     From one that is `internal`, nothing but the nodes and this machine can be reached.
     Raises WorldFailed if no subnet is free.
     """
+    for subnet in free_subnets([*_routed(), *_known(client.networks.list())]):
+        if network := _create(client, run, subnet, str(subnet[1]), internal=internal):
+            numbered = enumerate(nodes, FIRST_HOST)
+            return network, {name: str(subnet[number]) for number, name in numbered}
+    raise WorldFailed(f"every subnet of {POOL} is in use; remove networks: docker network prune")
+
+
+def make_fixed_network(client: DockerClient, run: str, gateway: str) -> Network:
+    """Create an internal network around a `gateway` such as ``10.5.0.1/16``.
+
+    Raises SubnetBusy, and WorldFailed if the subnet would take the routes of another network.
+    """
+    interface = ipaddress.IPv4Interface(gateway)
+    subnet = interface.network
+    networks = client.networks.list()
+    theirs = _known([one for one in networks if HARNESS not in (one.attrs["Labels"] or {})])
+    # The bridge of another run has a route a moment before Docker lists it.
+    if any(map(subnet.overlaps, [*theirs, *_routed(without="br-")])):
+        raise WorldFailed(
+            f"ipv4_address: this machine uses {subnet} already, perhaps for your project; "
+            "run `docker compose down`, or use --world local"
+        )
+    is_routed = any(map(subnet.overlaps, _routed()))
+    network = None if is_routed else _create(client, run, subnet, str(interface.ip), internal=True)
+    if network is None:
+        raise SubnetBusy(f"ipv4_address: another run has {subnet}; use --jobs 1 or --world local")
+    return network
+
+
+def _create(
+    client: DockerClient, run: str, subnet: Subnet, gateway: str, *, internal: bool
+) -> Network | None:
+    """Return the new network; None if another run has just taken its subnet."""
     from docker.errors import APIError  # noqa: PLC0415 - an extra
     from docker.types import IPAMConfig, IPAMPool  # noqa: PLC0415 - an extra
 
-    for subnet in free_subnets(
-        [*routed_networks(Path("/proc/net/route").read_text()), *_known(client)]
-    ):
-        pool = IPAMConfig(pool_configs=[IPAMPool(subnet=str(subnet), gateway=str(subnet[1]))])
-        try:
-            network = client.networks.create(
-                f"reprise-{run}", driver="bridge", ipam=pool, internal=internal, labels=labels(run)
-            )
-        except APIError as error:
-            if "overlaps" in str(error.explanation):
-                continue  # another run has just taken it
-            raise
-        addresses = {name: str(subnet[number]) for number, name in enumerate(nodes, FIRST_HOST)}
-        return network, addresses
-    raise WorldFailed(f"every subnet of {POOL} is in use; remove networks: docker network prune")
+    pool = IPAMConfig(pool_configs=[IPAMPool(subnet=str(subnet), gateway=gateway)])
+    try:
+        return client.networks.create(
+            f"reprise-{run}", driver="bridge", ipam=pool, internal=internal, labels=labels(run)
+        )
+    except APIError as error:
+        if "overlap" in str(error.explanation):
+            return None
+        raise
+
+
+def _routed(without: str | tuple[()] = ()) -> list[Subnet]:
+    """Return the routes of this machine, `without` those of devices whose names begin so."""
+    lines = Path("/proc/net/route").read_text().splitlines()
+    return routed_networks("\n".join(one for one in lines if not one.startswith(without)))
 
 
 def bridge_of(network: Network) -> str:
@@ -111,13 +148,9 @@ def interface_of(container: Container, address: str) -> NodeInterface:
     )
 
 
-def _known(client: DockerClient) -> list[Subnet]:
+def _known(networks: Iterable[Network]) -> list[Subnet]:
     """Return the subnets of Docker's networks. A network that is down has no route."""
-    configured = [
-        pool
-        for network in client.networks.list()
-        for pool in (network.attrs["IPAM"]["Config"] or [])
-    ]
+    configured = [pool for network in networks for pool in (network.attrs["IPAM"]["Config"] or [])]
     subnets = [ipaddress.ip_network(pool["Subnet"]) for pool in configured]
     return [subnet for subnet in subnets if isinstance(subnet, Subnet)]
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from cluster.worlds.docker.cleanup import labels
 from cluster.worlds.docker.system_program import ContainerProgram
+from cluster.worlds.docker.waits import waiting_for_docker
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.limits import GroupLimits, group_of
 from cluster.worlds.host.repair_journal import ChangeLog
@@ -53,6 +54,12 @@ class ContainerHost(ProgramHost):
         self._group: GroupLimits | None = None
 
     def _launch(
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
+    ) -> RunningProgram:
+        with waiting_for_docker(f"start {self.name}"):
+            return self._launch_container(command, user, environment, is_hook=is_hook)
+
+    def _launch_container(
         self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
     ) -> RunningProgram:
         from docker.types import Mount, Ulimit  # noqa: PLC0415 - an extra

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import os
 import secrets
+import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -19,19 +20,23 @@ from zlib import crc32
 
 from cluster.node_names import OWN, service_of
 from cluster.systems.compose import deployment
+from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.worlds.docker.base import base_image
 from cluster.worlds.docker.cleanup import labels, remove_leftovers, remove_run
 from cluster.worlds.docker.command_output import output_of
 from cluster.worlds.docker.compose_host import ComposeHost
 from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host, require_visible
 from cluster.worlds.docker.network import (
+    SubnetBusy,
     bridge_of,
     interface_of,
     joining,
+    make_fixed_network,
     make_network,
 )
 from cluster.worlds.docker.stale_rules import remove_stale_rules
 from cluster.worlds.docker.system_host import ContainerHost, Place
+from cluster.worlds.docker.waits import waiting_for_docker
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.guard import Guard
 from cluster.worlds.host.network import HostNetwork
@@ -45,7 +50,11 @@ from cluster.worlds.system.programs import portable
 if TYPE_CHECKING:
     from docker import DockerClient
     from docker.models.containers import Container
+    from docker.models.networks import Network
     from docker.types import Mount
+
+_SUBNET_S = 300
+"""How long a run waits for another that has the same fixed addresses."""
 
 
 class ContainerHosts:
@@ -95,7 +104,8 @@ class ContainerHosts:
         self._client = connect()
         self._undo.callback(Guard(containers=True).dismiss)
         try:
-            await asyncio.to_thread(self._open, self._client)
+            network, addresses = await self._await_network(self._client)
+            await asyncio.to_thread(self._open, self._client, network, addresses)
             await asyncio.gather(
                 *(asyncio.to_thread(host.disk.start) for host in self.hosts.values())
             )
@@ -136,28 +146,49 @@ class ContainerHosts:
             client.close()
         return output.strip().partition("\n")[0]
 
-    def _open(self, client: DockerClient) -> None:
+    async def _await_network(self, client: DockerClient) -> tuple[Network, dict[str, str]]:
+        self._undo.callback(remove_run, client, self._run)
+        end_s = time.monotonic() + _SUBNET_S
+        with waiting_for_docker(f"provide the subnet of {', '.join(self._nodes)}"):
+            while True:
+                try:
+                    return await asyncio.to_thread(self._make_network, client)
+                except SubnetBusy:
+                    if time.monotonic() > end_s:
+                        raise
+                await asyncio.sleep(1)
+
+    def _make_network(self, client: DockerClient) -> tuple[Network, dict[str, str]]:
         require_daemon_here(client)
         repair(changes_directory())
         remove_leftovers(client)
         remove_stale_rules()
-        self._undo.callback(remove_run, client, self._run)
-        network, addresses = make_network(client, self._run, self._nodes, internal=True)
+        chosen: dict[str, str] = {}
+        if gateway := deployment.gateway_of(self._containers):
+            network = make_fixed_network(client, self._run, gateway)
+        else:
+            network, chosen = make_network(client, self._run, self._nodes, internal=True)
+        return network, deployment.placed(chosen, self._containers)
+
+    def _open(self, client: DockerClient, network: Network, addresses: Mapping[str, str]) -> None:
+        owner = SharedNetworks(self._containers).owner
+        owners = [node for node in self._nodes if owner(node) == node]
         base = base_image(client, os.environ.get("REPRISE_BASE_IMAGE", ""), lambda _line: None)
 
         def hold(node: str) -> Container:
-            return _hold_address(
-                client,
-                node,
-                base,
-                run=self._run,
-                network=str(network.name),
-                address=addresses[node],
-                **self._names(node, addresses),
-            )
+            with waiting_for_docker(f"give {node} its address"):
+                return _hold_address(
+                    client,
+                    node,
+                    base,
+                    run=self._run,
+                    network=str(network.name),
+                    address=addresses[node],
+                    **self._names(node, addresses),
+                )
 
         with ThreadPoolExecutor(max_workers=len(self._nodes)) as pool:
-            holders = dict(zip(self._nodes, pool.map(hold, self._nodes), strict=True))
+            holders = dict(zip(owners, pool.map(hold, owners), strict=True))
         changes = ChangeLog(changes_directory(), self._run)
         self._undo.callback(changes.close)
         self._network = HostNetwork(
@@ -172,9 +203,14 @@ class ContainerHosts:
         short = short_path(self._directory / "nodes", changes)
         self.hosts = {
             node: self._make_host(
-                client, node, holder, address=addresses[node], seen_as=short / node, changes=changes
+                client,
+                node,
+                holders[owner(node)],
+                address=addresses[node],
+                seen_as=short / node,
+                changes=changes,
             )
-            for node, holder in holders.items()
+            for node in self._nodes
         }
         for host in self.hosts.values():
             self._undo.callback(host.close)
@@ -208,9 +244,10 @@ class ContainerHosts:
         lines = map(
             str.split, deployment.hosts_file(node, self._containers, addresses).splitlines()
         )
+        own = self._containers[node]
         return {
-            "hostname": self._containers[node].names[0],
-            "aliases": self._containers[node].names,  # for programs that ask Docker's resolver
+            "hostname": own.names[0],
+            "aliases": (*own.names, *own.generated_names),  # for Docker's resolver
             "extra_hosts": [f"{name}:{address}" for address, *names in lines for name in names],
         }
 

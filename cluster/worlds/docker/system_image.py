@@ -10,12 +10,14 @@ import hashlib
 import shutil
 import tempfile
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from cluster.worlds.docker.base import base_image, has_image
+from cluster.worlds.docker.waits import await_image
 from cluster.worlds.docker.wheels import IMAGE
 from cluster.worlds.errors import WorldFailed, WorldMissing
 
@@ -87,7 +89,8 @@ def _build(
     from docker.errors import APIError, BuildError  # noqa: PLC0415 - an extra
 
     try:
-        client.images.build(
+        build = partial(
+            client.images.build,
             path=str(context),
             dockerfile=dockerfile,
             tag=tag,
@@ -96,6 +99,7 @@ def _build(
             rm=True,
             forcerm=True,
         )
+        await_image(f"build {tag}", build)
     except (APIError, BuildError) as error:
         lines = getattr(error, "build_log", ())
         log = "".join(line.get("stream", "") for line in lines)[-_LOG_CHARACTERS:]

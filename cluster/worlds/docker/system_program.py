@@ -15,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from cluster.worlds.docker.waits import DAEMON_S
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.isolated.process import members_of, process_space
 
@@ -111,8 +112,8 @@ class ContainerProgram(FollowedProgram):
 
     def await_container(self) -> None:
         """Wait until the daemon too has seen the end of the program."""
-        self._follower.join()
-        self.container.wait()
+        self._follower.join(DAEMON_S)
+        self.container.wait(timeout=DAEMON_S)
 
     def _follow(self, copying: threading.Thread) -> None:
         """Wait for the end of the program and of its output; then remove the container.
@@ -123,12 +124,12 @@ class ContainerProgram(FollowedProgram):
             _await_readable(self._first)
         code = -signal.SIGKILL
         if not self._killed:
-            copying.join()
+            copying.join(DAEMON_S)
             with suppress(Exception):  # the end of the run has removed the container
-                status = int(self.container.wait()["StatusCode"])
+                status = int(self.container.wait(timeout=DAEMON_S)["StatusCode"])
                 code = _SIGNALLED - status if status > _SIGNALLED else status
         self._report(code)
-        copying.join()
+        copying.join(DAEMON_S)
         if self._first >= 0:
             os.close(self._first)
         if not self._is_kept:

@@ -13,14 +13,16 @@ import os
 import shutil
 import subprocess
 import tarfile
-from collections.abc import Mapping
-from contextlib import suppress
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import msgspec
 
+from cluster.long_waits import named_wait
 from cluster.systems.compose.deployment import Container
-from cluster.systems.compose.engine import output_of
+from cluster.systems.compose.engine import IMAGE_S, output_of
 from cluster.user_cache import cache_folder
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.archives import unpack
@@ -49,7 +51,8 @@ def images_for(containers: Mapping[str, Container]) -> dict[str, Image]:
     images = {}
     for node, container in containers.items():
         try:
-            images[node] = _image(container.image_id)
+            with named_wait(f"the image of {node} to be unpacked"):
+                images[node] = _image(container.image_id)
         except (ValueError, OSError, tarfile.TarError) as error:
             raise WorldFailed(f"the image of {node} cannot be unpacked: {error}") from error
     return images
@@ -84,7 +87,7 @@ def _export(image_id: str, folder: Path) -> None:
     name = _container_for(folder)
     try:
         output_of(["docker", "create", "--name", name, "--network", "none", image_id, "none"])
-        with subprocess.Popen(["docker", "export", name], stdout=subprocess.PIPE) as export:
+        with _exporting(name) as export:
             with tarfile.open(fileobj=export.stdout, mode="r|") as archive:
                 unpack(archive, folder / "root", as_image=True)
                 members = archive.getmembers()
@@ -96,6 +99,18 @@ def _export(image_id: str, folder: Path) -> None:
     image = Image("", installed_parts(members), sum(one.size for one in members))
     (new := folder / "new.json").write_bytes(msgspec.json.encode(image))
     new.rename(folder / _ABOUT)
+
+
+@contextmanager
+def _exporting(container: str) -> Iterator[subprocess.Popen[bytes]]:
+    with subprocess.Popen(["docker", "export", container], stdout=subprocess.PIPE) as export:
+        limit = threading.Timer(IMAGE_S, export.kill)
+        limit.start()
+        try:
+            yield export
+        finally:
+            limit.cancel()
+            export.kill()
 
 
 def _container_for(folder: Path) -> str:

@@ -170,6 +170,17 @@ class NodeFiles:
             _copy(source, place, is_ours)
         else:
             os.mkdir(place)
+        if mount.kind == "bind":
+            self._make_inner_folders(mount.source, place)
+
+    def _make_inner_folders(self, source: str, place: str) -> None:
+        """Docker makes each missing folder that is mounted, so a mount around it shows it."""
+        for container in self._site.containers.values():
+            for inner in container.mounts:
+                if inner.kept_by and inner.source.startswith(f"{source}/"):
+                    path = below(place, inner.source.removeprefix(source))
+                    if not os.path.lexists(path):
+                        os.makedirs(path)
 
     def _content(self, volume: Mount) -> str:
         """Return the folder as which a volume begins: the first with files that it covers."""

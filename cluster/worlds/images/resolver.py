@@ -30,7 +30,7 @@ def zone_of(containers: Mapping[str, Container], addresses: Mapping[str, str]) -
     """Return the records of a project. The name of a service has the addresses of all its nodes."""
     zone: dict[str, dict[str, list[str]]] = {}
     for node, container in containers.items():
-        for name in container.names:
+        for name in (*container.names, *container.generated_names):
             zone.setdefault(name.lower(), {"A": []})["A"].append(addresses[node])
         reverse = ip_address(addresses[node]).reverse_pointer
         zone.setdefault(reverse, {"PTR": [f"{container.names[0]}."]})

@@ -21,6 +21,7 @@ from pathlib import Path
 
 from cluster.node_names import OWN
 from cluster.systems.compose.deployment import Container
+from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.network import HostNetwork, NodeInterface
 from cluster.worlds.host.power_disk.power_disk import NameRule
@@ -32,7 +33,7 @@ from cluster.worlds.images.resolver import Resolver, zone_of
 from cluster.worlds.isolated.host import IsolatedHost
 from cluster.worlds.isolated.image_host import CACHE_S, ImageHost
 from cluster.worlds.isolated.message_gate import MessageGate
-from cluster.worlds.isolated.namespaces import NetworkNamespace, addresses, join
+from cluster.worlds.isolated.namespaces import NetworkNamespace, addresses, bridge_for, join
 from cluster.worlds.isolated.unprivileged import require_isolation
 from cluster.worlds.system.programs import find_program, version_of
 
@@ -114,15 +115,18 @@ class IsolatedHosts:
     async def _open(self) -> None:
         images = images_for(self._containers)
         hub = self._namespace()
-        places = {name: (self._namespace(), ip) for name, ip in addresses(self._nodes).items()}
-        join(hub, places)
-        self.gate = MessageGate(places)
+        owner = SharedNetworks(self._containers).owner
+        ips = addresses(self._nodes, self._containers)
+        networks = {name: (self._namespace(), ips[name]) for name in ips if owner(name) == name}
+        places = {name: networks[owner(name)] for name in ips}
+        join(hub, networks, self._containers)
+        self.gate = MessageGate(places, str(bridge_for(self._containers).ip))
         self._enter(hub)
         _show_bridge_to_iptables()
         self._network = HostNetwork(
             {
                 name: NodeInterface(address=address, namespace=namespace.path)
-                for name, (namespace, address) in places.items()
+                for name, (namespace, address) in networks.items()
             },
             label="isolated",
             namespace=hub.path,
@@ -160,12 +164,12 @@ class IsolatedHosts:
         for outcome in await asyncio.gather(*starts, return_exceptions=True):
             if isinstance(outcome, BaseException):
                 raise outcome
-        site = Site(self._containers, images, addresses(self._nodes), self._data_of)
+        site = Site(self._containers, images, ips, self._data_of)
         for host in self.hosts.values():
             if isinstance(host, ImageHost):
                 host.fill(site)
         if self._containers:
-            self._start_resolver(site, [namespace for namespace, _ in places.values()])
+            self._start_resolver(site, [namespace for namespace, _ in networks.values()])
 
     def _start_resolver(self, site: Site, namespaces: Sequence[NetworkNamespace]) -> None:
         resolver = Resolver(zone_of(site.containers, site.addresses))

@@ -32,18 +32,20 @@ _LAST_PACKETS_MAX = 4096
 class MessageGate:
     """The gate of one run. `places` has the namespace and the address of each node."""
 
-    def __init__(self, places: Mapping[str, tuple[NetworkNamespace, str]]) -> None:
+    def __init__(
+        self, places: Mapping[str, tuple[NetworkNamespace, str]], clients: str = BRIDGE_ADDRESS
+    ) -> None:
         self._places = places
-        self._receivers = {address: node for node, (_, address) in places.items()}
-        self._receivers[BRIDGE_ADDRESS] = CLIENTS
+        self._receivers = {address: node for node, (_, address) in reversed([*places.items()])}
+        self._receivers[clients] = CLIENTS
         self._prepared: set[str] = set()
 
     def prepare(self, nodes: Sequence[str]) -> None:
         """Add the rule for `nodes`, which takes some milliseconds. Raises WorldFailed."""
         for node in nodes:
-            if node not in self._prepared:
-                LocalRunner(self._places[node][0].path)(["iptables", "-w", *_RULE.split()])
-                self._prepared.add(node)
+            if (namespace := self._places[node][0].path) not in self._prepared:
+                LocalRunner(namespace)(["iptables", "-w", *_RULE.split()])
+                self._prepared.add(namespace)
 
     @contextmanager
     def watching(
@@ -55,8 +57,10 @@ class MessageGate:
         """
         with ExitStack() as undo:
             queues = []
-            for node in nodes:
-                with self._places[node][0].entered():
+            # The packets of nodes that share a network count as those of the first.
+            senders = {self._places[node][0]: node for node in reversed(nodes)}
+            for namespace, node in senders.items():
+                with namespace.entered():
                     queue = _Queue(node, self._receivers, watch, on_strike)
                 queues.append(undo.enter_context(closing(queue)))
             stop, stopped = map(undo.enter_context, socket.socketpair())

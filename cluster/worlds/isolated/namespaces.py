@@ -12,8 +12,10 @@ import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cache
+from ipaddress import IPv4Interface
 from pathlib import Path
 
+from cluster.systems.compose.deployment import Container, gateway_of, placed
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.programs import LocalRunner
 
@@ -21,8 +23,6 @@ DEVICE = "eth0"
 """The network device of every host."""
 BRIDGE_ADDRESS = "10.77.0.254"
 """Where the harness is, as the hosts see it."""
-NETWORK = "10.77.0.0/24"
-"""The addresses of all hosts."""
 _HOSTS_MAX = 250
 _OWN = "/proc/thread-self/ns/net"
 _CLONE_NEWNET = 0x40000000
@@ -71,18 +71,28 @@ class NetworkNamespace:
             self._descriptor = -1
 
 
-def addresses(names: tuple[str, ...]) -> dict[str, str]:
+def bridge_for(containers: Mapping[str, Container]) -> IPv4Interface:
+    """Return the address of the harness with the subnet of the run."""
+    return IPv4Interface(gateway_of(containers) or f"{BRIDGE_ADDRESS}/24")
+
+
+def addresses(names: tuple[str, ...], containers: Mapping[str, Container] = {}) -> dict[str, str]:
     """Return an IPv4 address for each name. Raises WorldFailed for too many."""
     if len(names) > _HOSTS_MAX:
         raise WorldFailed(f"{len(names)} nodes: a private network has at most {_HOSTS_MAX}")
-    return {name: f"10.77.0.{number}" for number, name in enumerate(names, 1)}
+    return placed({name: f"10.77.0.{number}" for number, name in enumerate(names, 1)}, containers)
 
 
-def join(hub: NetworkNamespace, hosts: Mapping[str, tuple[NetworkNamespace, str]]) -> None:
+def join(
+    hub: NetworkNamespace,
+    hosts: Mapping[str, tuple[NetworkNamespace, str]],
+    containers: Mapping[str, Container] = {},
+) -> None:
     """Make a bridge in `hub`, and a link from it to each host (namespace, address).
 
     Devices get no IPv6 addresses, because cuts are made for IPv4.
     """
+    bridge = bridge_for(containers)
     lines = ["link set lo up", "link add br0 type bridge", "link set br0 addrgenmode none"]
     for number, (namespace, _) in enumerate(hosts.values()):
         port = f"port{number}"
@@ -90,13 +100,13 @@ def join(hub: NetworkNamespace, hosts: Mapping[str, tuple[NetworkNamespace, str]
             f"link add {port} type veth peer name {DEVICE} netns {namespace.path}",
             f"link set {port} addrgenmode none master br0 up",
         ]
-    lines += [f"address add {BRIDGE_ADDRESS}/24 dev br0", "link set br0 up"]
+    lines += [f"address add {bridge} dev br0", "link set br0 up"]
     _run_ip(hub, lines)
     for namespace, address in hosts.values():
         lines = [
             "link set lo up",
             f"link set {DEVICE} addrgenmode none",
-            f"address add {address}/24 dev {DEVICE}",
+            f"address add {address}/{bridge.network.prefixlen} dev {DEVICE}",
             f"link set {DEVICE} up",
         ]
         _run_ip(namespace, lines)

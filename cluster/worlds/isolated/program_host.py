@@ -26,6 +26,7 @@ import msgspec
 
 from cluster.command_name import CALLED
 from cluster.effects import Written
+from cluster.long_waits import named_wait
 from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.host.limits import limit_open_files
@@ -172,7 +173,8 @@ class ProgramHost(ABC):
             program = self._launch(command, user, environment, is_hook=True)
             self._steps.append(program)
         try:
-            code = program.wait(timeout_s)
+            with named_wait(f"a command of {self.name} to end"):
+                code = program.wait(timeout_s)
             reason = f"exit code {code}"
         except subprocess.TimeoutExpired:
             program.kill()
@@ -277,7 +279,8 @@ class ProgramHost(ABC):
         if self._program is not None:
             self._program.kill()
             if self._descriptor >= 0:  # else `launch` was cancelled, and `close` waits for it
-                await self._gone.wait()
+                with named_wait(f"the killed program of {self.name} to end"):
+                    await self._gone.wait()
 
     async def terminate(self) -> None:
         """Ask all processes of the program to end."""

@@ -36,7 +36,7 @@ Beside those in docs/simulation.md, these differences from Linux remain:
 `waits`          sleeps and polls; `futexes`, `children_and_locks` and `fifos` have the other waits
 `signals`        sends signals; `pending_signals` says which thread gets one; `timers` has timers
 `streams`        reads and writes
-`sockets`        the system calls of sockets; `network` carries their bytes
+`sockets`        the system calls of sockets; `network` carries the bytes of each `connection_end`
 `kernel_messages` takes real times out of what netlink and datagrams tell
 `files`, `names` the system calls of open files and of paths; `disk` and `mapped_files` keep a disk
 `asynchronous_io` requests that are submitted, and wait for the disk in place of their thread

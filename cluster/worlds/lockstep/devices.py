@@ -23,7 +23,7 @@ _NEW_LINK, _CREATE_AND_ANSWER = 16, 0x405
 _HARDWARE_ADDRESS, _NAME, _ABOUT, _KIND = 1, 3, 18, 1
 
 
-def make_network(address: str) -> int:
+def make_network(address: str, netmask: str = "255.255.255.0") -> int:
     """Enter a new network namespace that has `address`; return its descriptor.
 
     If the kernel has none of the `_KINDS`, the address is one more of the loopback device.
@@ -32,16 +32,28 @@ def make_network(address: str) -> int:
     host = socket.inet_aton(address)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         fcntl.ioctl(control, _SET_FLAGS, pack("16sH22x", b"lo", _UP))
-        name = b"lo:node"
         if any(_add_device(kind, b"\2\0" + host) for kind in _KINDS):
             name = DEVICE.encode()
             with suppress(OSError):  # an address of IPv6 would be tried out in real time
                 Path("/proc/sys/net/ipv6/conf", DEVICE, "disable_ipv6").write_bytes(b"1")
             # Without ARP, which would also fail in real time.
             fcntl.ioctl(control, _SET_FLAGS, pack("16sH22x", name, _UP | _NO_ARP | _MULTICAST))
-        for request, value in ((_SET_ADDRESS, host), (_SET_MASK, bytes([255, 255, 255, 0]))):
-            fcntl.ioctl(control, request, pack("16sH2x4s16x", name, socket.AF_INET, value))
+        _set_address(control, address, netmask)
     return os.open("/proc/self/ns/net", os.O_RDONLY)
+
+
+def change_address(network: int, address: str, netmask: str) -> None:
+    """Enter a namespace of `make_network`, and give it another address."""
+    call("setns", network, NEW_NETWORK)
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
+        _set_address(control, address, netmask)
+
+
+def _set_address(control: socket.socket, address: str, netmask: str) -> None:
+    name = DEVICE.encode() if DEVICE in dict(socket.if_nameindex()).values() else b"lo:node"
+    for request, text in ((_SET_ADDRESS, address), (_SET_MASK, netmask)):
+        value = socket.inet_aton(text)
+        fcntl.ioctl(control, request, pack("16sH2x4s16x", name, socket.AF_INET, value))
 
 
 def _add_device(kind: bytes, hardware_address: bytes) -> bool:

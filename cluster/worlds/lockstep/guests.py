@@ -58,6 +58,9 @@ class Node:
         """That of its container, if it has one."""
         self.network = -1
         """The descriptor of its network namespace."""
+        self.netmask = "255.255.255.0"
+        self.network_owner = self
+        """The node whose address and ports it uses."""
         self.processes: dict[int, Process] = {}
         self.ended_ns = 0
         """When it last lost its last process."""

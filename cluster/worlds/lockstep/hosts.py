@@ -19,6 +19,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.effects import Written
+from cluster.long_waits import name_no_waits
 from cluster.node_names import OWN
 from cluster.systems.compose.deployment import Container
 from cluster.worlds.assertion_writes import Write
@@ -203,7 +204,8 @@ class SimulatedHosts:
         containers: Mapping[str, Container] = {},
     ) -> None:
         """`versions` has the output of version commands, which were run outside."""
-        places = addresses(tuple(nodes))
+        name_no_waits()
+        places = addresses(tuple(nodes), containers)
         self.hosts: Any = {
             name: _ImageHost(name, ip, seed, containers[name])
             if containers

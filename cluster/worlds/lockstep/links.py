@@ -31,7 +31,16 @@ def retry_ns(attempt: int) -> int:
 class Links:
     """The links between all nodes, with the faults of `cluster.worlds.host.network.HostNetwork`."""
 
-    def __init__(self, draw: Callable[[], float], nodes: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        draw: Callable[[], float],
+        nodes: Sequence[str] = (),
+        owner: Callable[[str], str] = str,
+    ) -> None:
+        """`owner` returns the node whose network a node uses. Faults name only such owners."""
+        names = (*nodes, CLIENTS)
+        self._carriers = {(a, b): (owner(a), owner(b)) for a in names for b in names}
+        """Link -> the link between the owners, which carries its packets."""
         self._nodes = nodes
         self._used: set[Link] = set()
         self._draw = draw
@@ -46,11 +55,15 @@ class Links:
 
     def isolate(self, node: str, peers: Sequence[str]) -> None:
         """Also cut the links between `node` and its `peers`."""
-        links = [link for peer in peers if peer != node for link in ((node, peer), (peer, node))]
-        self._cut = [*self._cut, *links]
+        links = [self._carrier(link) for peer in peers for link in ((node, peer), (peer, node))]
+        self._cut = [*self._cut, *(link for link in links if link[0] != link[1])]
+
+    def _carrier(self, link: Link) -> Link:
+        return self._carriers.get(link, link)
 
     def is_cut(self, link: Link) -> bool:
         """Return whether all packets of `link` are dropped."""
+        link = self._carrier(link)
         return link in self._cut or link in self._shut
 
     def cut_clients(self, nodes: Sequence[str]) -> None:
@@ -76,15 +89,18 @@ class Links:
         """Return whether a packet that should arrive now is lost, so that it must be sent again."""
         if self.is_cut(link):
             return True
+        link = self._carrier(link)
         return link in self._faults and self._draw() < self._faults[link].loss
 
     def copies(self, link: Link) -> int:
         """Return how often a datagram arrives, unless it is lost."""
+        link = self._carrier(link)
         return 2 if link in self._faults and self._draw() < self._faults[link].duplication else 1
 
     def arrival_ns(self, link: Link, now_ns: int, size: int) -> int:
         """Return when `size` bytes arrive that are sent now."""
         self._used.add(link)
+        link = self._carrier(link)
         if link[0] == link[1]:
             return now_ns + _LOCAL_NS
         delay_ns = _DELAY_MIN_NS + self._draw() * (_DELAY_MAX_NS - _DELAY_MIN_NS)

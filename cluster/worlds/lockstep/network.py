@@ -11,16 +11,16 @@ import errno
 import os
 import select
 import socket
-from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from ipaddress import IPv4Interface
 from struct import pack
 from typing import Any
 
-from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS
 from cluster.worlds.lockstep import socket_options as options
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS, SECOND_NS
+from cluster.worlds.lockstep.connection_end import UNDER_WAY_MAX, End
 from cluster.worlds.lockstep.guests import Node
 from cluster.worlds.lockstep.links import CLIENTS, Link, Links, retry_ns
 from cluster.worlds.lockstep.linux import NEW_NETWORK, call, read_file
@@ -39,13 +39,8 @@ from cluster.worlds.lockstep.tcp_sockets import (
     TcpSockets,
 )
 
-BROADCASTS = (socket.inet_aton(BRIDGE_ADDRESS)[:3] + b"\xff", b"\xff" * 4)
-"""The hosts that stand for all nodes: that of their network, and that of any."""
-
 _OPEN, _OPENED, _CLOSE, _RESET = range(4)
 """Packets without bytes: SYN, its acknowledgement, FIN and RST."""
-_UNDER_WAY_MAX = 4 << 20
-"""With so many bytes under way the sender's socket fills up, unless it has set its buffer."""
 _PACKET_MAX = 1 << 18
 _FULL_NS = 5 * MILLISECOND_NS
 _DIGITS = 4
@@ -54,34 +49,6 @@ _FILLER = bytes(1 << 15)
 _EVERYTHING, _HANG_UP, _NOTHING = select.EPOLLIN | select.EPOLLRDHUP, select.EPOLLHUP, 0
 """What is watched at the supervisor's side of a socket."""
 _ENDED = select.EPOLLRDHUP | select.EPOLLHUP
-
-
-class _End:
-    """The supervisor's side of one guest's socket, with the packets that the guest has sent."""
-
-    def __init__(self, serial: int, guest: TcpSocket, peer: Node) -> None:
-        self.serial = serial
-        self.guest = guest
-        self.node = guest.node
-        self.link = (self.node.name, peer.name)
-        self.socket: socket.socket | None = None
-        self.other = self
-        self.packets: deque[tuple[int, bytes | int]] = deque()
-        self.under_way = self.losses = self.held_until_ns = 0
-        self.under_way_max = _UNDER_WAY_MAX
-        self.watched = _NOTHING
-        self.closing = self.closed = False
-        """Whether it sends no more bytes, and whether its FIN has arrived."""
-        self.aborted = self.held = False
-        self.is_muted = False
-        """Whether its node crashes before a message, so that no further bytes may follow."""
-        self.filler = 0
-        """The bytes that keep a client's socket from being writable while it connects."""
-        self.stuck_since_ns = 0
-        """Since when its first packet does not get through; 0: it has not failed."""
-        self.heard_ns = self.probes = 0
-        """When the other end was last heard, and how many probes it has not answered since."""
-        self.keepalive: list[Any] | None = None
 
 
 class Network:
@@ -96,8 +63,14 @@ class Network:
         """Gets each message with its link and its ports, and returns whether it is sent."""
         self._scheduler = scheduler
         self._links = links
-        self._nodes = {socket.inet_aton(node.address): node for node in nodes}
-        self._ends: dict[int, _End] = {}
+        self._all_nodes = nodes
+        self._nodes = {socket.inet_aton(node.address): node.network_owner for node in nodes}
+        if len(self._nodes) < len(nodes):
+            self.note_bypass()  # the kernel carries datagrams within a shared network
+        subnet = IPv4Interface(f"{nodes[0].address}/{nodes[0].netmask}").network
+        self.broadcasts = (subnet.broadcast_address.packed, b"\xff" * 4)
+        """The hosts that stand for all nodes: that of their network, and that of any."""
+        self._ends: dict[int, End] = {}
         self._serial = 0
         self._buffer = memoryview(bytearray(_PACKET_MAX))
         self._holding: dict[str, dict[Link, int]] = {}
@@ -111,7 +84,8 @@ class Network:
 
     def node_at(self, host: bytes, asking: Node) -> Node | None:
         """Return the node that `asking` reaches at this address."""
-        return asking if is_local(host) else self._nodes.get(host)
+        node = self._nodes.get(host)
+        return asking if is_local(host) or node is asking.network_owner else node
 
     def udp_socket(self, node: Node) -> socket.socket:
         """Return a new socket of the supervisor that the guests of `node` reach on loopback."""
@@ -121,7 +95,7 @@ class Network:
         """Note that nodes may talk through the kernel, on a Unix socket. We do not see such bytes
         arrive, so from now on every turn of a thread may wake any node.
         """
-        self._scheduler.always_polled = dict.fromkeys(self._nodes.values())
+        self._scheduler.always_polled = dict.fromkeys(self._all_nodes)
 
     def is_peer(self, host: bytes, asking: Node) -> bool:
         """Return whether this is the address of another node of the system, to which the link is
@@ -144,8 +118,8 @@ class Network:
         accepted.address = target
         accepted.peer = guest.address
         self._serial += 2
-        near = _End(self._serial, guest, server)
-        near.other = _End(self._serial + 1, accepted, guest.node)
+        near = End(self._serial, guest, server)
+        near.other = End(self._serial + 1, accepted, guest.node)
         near.other.other = near
         near.socket = guest.spare
         guest.spare = None
@@ -176,7 +150,7 @@ class Network:
 
     def send_datagram(self, sender: Node, port: int, target: Address, data: bytes) -> None:
         """Send `data` from a `port` of `sender` to the address of another node, or to all."""
-        is_broadcast = target[0] in BROADCASTS
+        is_broadcast = target[0] in self.broadcasts
         for receiver in self._nodes.values() if is_broadcast else [self._nodes[target[0]]]:
             self._send_copy(sender, receiver, port, target, data)
 
@@ -184,7 +158,11 @@ class Network:
         self, sender: Node, receiver: Node, port: int, target: Address, data: bytes
     ) -> None:
         source = socket.inet_aton(sender.address)
-        route = socket.inet_ntoa(BROADCASTS[0]) if target[0] in BROADCASTS else receiver.address
+        route = (
+            socket.inet_ntoa(self.broadcasts[0])
+            if target[0] in self.broadcasts
+            else receiver.address
+        )
         link = (sender.name, receiver.name)
         if self.gate and not self.gate(link, (port, target[1]), data):
             return
@@ -241,7 +219,7 @@ class Network:
 
     # -- from the sender -------------------------------------------------------------------------
 
-    def _watch(self, end: _End, events: int) -> None:
+    def _watch(self, end: End, events: int) -> None:
         if end.socket is None or events == end.watched:
             return
         if not events:
@@ -250,7 +228,7 @@ class Network:
             (self.sent.modify if end.watched else self.sent.register)(end.socket, events)
         end.watched = events
 
-    def _take(self, end: _End) -> None:
+    def _take(self, end: End) -> None:
         """Send as much of what a guest has written as its buffer allows."""
         assert end.socket is not None
         if (room := end.under_way_max - end.under_way) > 0:
@@ -262,7 +240,7 @@ class Network:
         if end.under_way >= end.under_way_max:
             self._watch(end, _HANG_UP)
 
-    def _take_last(self, end: _End, *, hung_up: bool) -> None:
+    def _take_last(self, end: End, *, hung_up: bool) -> None:
         """Send the rest of what a guest has written, and its end. That cannot be left to the next
         `collect`: perhaps no thread runs until it has arrived.
         """
@@ -285,13 +263,13 @@ class Network:
         if aborts:
             self._abort(end)
 
-    def _resume(self, end: _End) -> None:
+    def _resume(self, end: End) -> None:
         """Go on with a sender whose buffer was full; it may be the only one that could run."""
         if end.socket is not None and not end.closing:
             self._watch(end, _EVERYTHING)
             self.collect(self.sent.poll(0, 1024))
 
-    def _send_bytes(self, end: _End, data: bytes) -> None:
+    def _send_bytes(self, end: End, data: bytes) -> None:
         assert end.socket is not None
         host, port = end.other.guest.address
         if self.gate and not self.gate(end.link, (end.guest.address[1], port), data):
@@ -301,7 +279,7 @@ class Network:
         end.under_way += len(data)
         if end.node.name in self._holding and self.is_peer(host, end.node):
             sizes = self._holding[end.node.name]
-            if len(data) > sizes.get(end.link, _UNDER_WAY_MAX) + _DIGITS:
+            if len(data) > sizes.get(end.link, UNDER_WAY_MAX) + _DIGITS:
                 del self._holding[end.node.name]
                 end.held = True
                 # Its sender must connect again, or newer messages would wait behind this one.
@@ -311,7 +289,7 @@ class Network:
             self.recording.sent(end.serial, end.link, port, data)
         self._send(end, data)
 
-    def _abort(self, end: _End) -> None:
+    def _abort(self, end: End) -> None:
         """Send a reset. It follows the packets that are on the wire."""
         if not end.aborted:
             end.aborted = end.closing = True
@@ -319,7 +297,7 @@ class Network:
             self._watch(end, _NOTHING)
             self._send(end, _RESET)
 
-    def _send(self, end: _End, packet: bytes | int) -> None:
+    def _send(self, end: End, packet: bytes | int) -> None:
         size = len(packet) if isinstance(packet, bytes) else 0
         due_ns = self._links.arrival_ns(end.link, self._scheduler.clock[NOW], size)
         end.packets.append((max(due_ns, end.held_until_ns), packet))
@@ -329,7 +307,7 @@ class Network:
 
     # -- to the receiver -------------------------------------------------------------------------
 
-    def _deliver(self, end: _End) -> None:
+    def _deliver(self, end: End) -> None:
         """Hand over the packets of `end` that are due, and set a timer for the others."""
         now_ns = self._scheduler.clock[NOW]
         while end.packets:
@@ -352,7 +330,7 @@ class Network:
             self._scheduler.at(due_ns, self._deliver, end)
             return
 
-    def _retry(self, end: _End, after_ns: int) -> int:
+    def _retry(self, end: End, after_ns: int) -> int:
         """Return when to go on with an end whose first packet has not got through."""
         now_ns = self._scheduler.clock[NOW]
         if end.aborted:
@@ -369,7 +347,7 @@ class Network:
                 self._time_out(end)
         return now_ns + after_ns
 
-    def _write(self, end: _End, data: bytes) -> bool:
+    def _write(self, end: End, data: bytes) -> bool:
         """Deliver the first packet, which has `data`; False if the receiver has no room for all of
         it.
         """
@@ -396,7 +374,7 @@ class Network:
             self._scheduler.at(self._scheduler.clock[NOW], self._resume, end)
         return count == len(data)
 
-    def _refuse(self, end: _End) -> bool:
+    def _refuse(self, end: End) -> bool:
         """Answer the packets of `end` with a reset, because their receiver is gone."""
         if end.aborted:
             self._close(end)
@@ -407,7 +385,7 @@ class Network:
             self._abort(end.other)
         return True
 
-    def _tell(self, end: _End, packet: int) -> bool:
+    def _tell(self, end: End, packet: int) -> bool:
         """Deliver the first packet, which has no bytes; False if the listener has no room
         for it.
         """
@@ -439,7 +417,7 @@ class Network:
                 other.socket.shutdown(socket.SHUT_WR)
         return True
 
-    def _open(self, client: _End) -> bool:
+    def _open(self, client: End) -> bool:
         server = client.other
         accepted = client.other.guest
         assert client.socket is not None
@@ -455,6 +433,7 @@ class Network:
                 far.close()
                 return False
             if not error:
+                server.move_to(listener.node)
                 accepted.family = listener.family
                 accepted.options = listener.options.copy()
                 listener.waiting[name] = accepted
@@ -473,28 +452,28 @@ class Network:
 
     # -- options and timeouts --------------------------------------------------------------------
 
-    def _establish(self, end: _End) -> None:
+    def _establish(self, end: End) -> None:
         end.guest.state = ESTABLISHED
         end.guest.retune = partial(self._tune, end)
         end.heard_ns = self._scheduler.clock[NOW]
         self._watch(end, _EVERYTHING)
         self._tune(end)
 
-    def _tune(self, end: _End) -> None:
+    def _tune(self, end: End) -> None:
         """Follow the options of the guest's socket."""
         assert end.socket is not None
-        end.under_way_max = end.guest.value(options.SEND_BUFFER) // 2 or _UNDER_WAY_MAX
+        end.under_way_max = end.guest.value(options.SEND_BUFFER) // 2 or UNDER_WAY_MAX
         if size := end.guest.value(options.RECEIVE_BUFFER):
             options.limit_buffer(end.socket, size)
         self._probe_at(end, end.heard_ns + setting(end.guest, options.IDLE_S) * SECOND_NS)
 
-    def _probe_at(self, end: _End, when_ns: int) -> None:
+    def _probe_at(self, end: End, when_ns: int) -> None:
         if end.keepalive is not None:
             self._scheduler.cancel(end.keepalive)
         wanted = end.socket is not None and end.guest.value(options.KEEPALIVE)
         end.keepalive = self._scheduler.at(when_ns, self._probe, end) if wanted else None
 
-    def _probe(self, end: _End) -> None:
+    def _probe(self, end: End) -> None:
         """Keepalive, see tcp(7). A probe and its answer take no time."""
         now_ns = self._scheduler.clock[NOW]
         guest = end.guest
@@ -518,7 +497,7 @@ class Network:
             end.probes = 0
             self._probe_at(end, now_ns + idle_ns)
 
-    def _time_out(self, end: _End) -> None:
+    def _time_out(self, end: End) -> None:
         """Give up at one side. The other learns of it when it sends something."""
         self._fail(end, errno.ETIMEDOUT)
         self._release(end)
@@ -527,7 +506,7 @@ class Network:
 
     # -- the end of a connection -----------------------------------------------------------------
 
-    def _fail(self, end: _End, error: int) -> None:
+    def _fail(self, end: End, error: int) -> None:
         """Leave an error for the guest of an end that is about to be released."""
         guest = end.guest
         if end.socket is None:
@@ -545,7 +524,7 @@ class Network:
             elif copy >= 0:
                 os.close(copy)
 
-    def _keep_for_next_try(self, end: _End) -> None:
+    def _keep_for_next_try(self, end: End) -> None:
         """Refuse a `connect` that waits, and leave its socket fit for another."""
         if end.socket is not None:
             while end.filler:
@@ -555,12 +534,12 @@ class Network:
             end.guest.spare = end.socket
             end.socket = None
 
-    def _drop_packets(self, end: _End) -> None:
+    def _drop_packets(self, end: End) -> None:
         end.packets.clear()
         if self.recording:
             self.recording.dropped(end.serial)
 
-    def _release(self, end: _End) -> None:
+    def _release(self, end: End) -> None:
         self._drop_packets(end)
         self._watch(end, _NOTHING)
         self._scheduler.changed[end.node] = None
@@ -572,13 +551,13 @@ class Network:
             end.socket = None
             self._probe_at(end, 0)
 
-    def _close(self, one: _End) -> None:
+    def _close(self, one: End) -> None:
         """End a connection at both sides."""
         self._release(one)
         self._release(one.other)
 
 
-def _name_of(end: _End) -> bytes:
+def _name_of(end: End) -> bytes:
     return b"\0tcp end %d" % end.serial
 
 

@@ -87,7 +87,7 @@ class Refusals:
 
 
 def _tell_address(thread: Thread, request: int, address: int) -> None:
-    devices = {"lo": ("127.0.0.1", "255.0.0.0"), DEVICE: (thread.node.address, "255.255.255.0")}
+    devices = {"lo": ("127.0.0.1", "255.0.0.0"), DEVICE: (thread.node.address, thread.node.netmask)}
     if found := devices.get(thread.text(address)):
         thread.poke(address + 16, pack("H2x4s8x", AF_INET, inet_aton(found[request == _GET_MASK])))
     thread.answer(0 if found else -errno.ENODEV)

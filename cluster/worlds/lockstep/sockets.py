@@ -22,7 +22,7 @@ from cluster.worlds.lockstep.borrowed_sockets import borrowed, is_udp, take_erro
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.guests import Node, Thread
 from cluster.worlds.lockstep.linux import int32, libc
-from cluster.worlds.lockstep.network import BROADCASTS, Network
+from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.pending_signals import end_for_signal
 from cluster.worlds.lockstep.scheduler import NEVER
 from cluster.worlds.lockstep.socket_addresses import ANY, ANY_6, LOOPBACK, LOOPBACK_6, Address
@@ -180,7 +180,7 @@ class Sockets:
             return None
         self._give_port(thread.node, one)
         target = _address_at(thread, pointer) if pointer else _udp_peer(one)
-        if target is None or target[0] in BROADCASTS:
+        if target is None or target[0] in self._network.broadcasts:
             return target
         if addresses.is_multicast(target[0]):
             thread.node.ignored["multicast"] = None
@@ -194,7 +194,9 @@ class Sockets:
         if len(data) > _DATAGRAM_MAX:
             return -errno.EMSGSIZE
         one = borrowed(thread, descriptor)
-        if target[0] in BROADCASTS and not one.getsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST):
+        if target[0] in self._network.broadcasts and not one.getsockopt(
+            socket.SOL_SOCKET, socket.SO_BROADCAST
+        ):
             return -errno.EACCES
         size = messages.segment_size(thread, header) if header else 0
         size = size or one.getsockopt(*messages.SEGMENT)
@@ -237,7 +239,7 @@ class Sockets:
             return
         if (error := _address_error(thread, (one or other).family)) or address is None:
             pass
-        elif one is None and address[0] in BROADCASTS:
+        elif one is None and address[0] in self._network.broadcasts:
             error = self._bind_udp(thread.node, other, address)
         elif self._network.node_at(address[0], thread.node) is not thread.node:
             error = errno.EADDRNOTAVAIL

@@ -17,12 +17,13 @@ from typing import Any, TextIO
 
 import msgspec
 
-from cluster.systems.compose.deployment import Container
+from cluster.systems.compose.deployment import Container, gateway_of
+from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.worlds.host.power_disk.backing import Losable
 from cluster.worlds.images.cache import Image
 from cluster.worlds.images.resolver import Resolver, zone_of
 from cluster.worlds.isolated.first import HOOK_LEFT_RUNNING, LEFT_RUNNING
-from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS, addresses
+from cluster.worlds.isolated.namespaces import addresses, bridge_for
 from cluster.worlds.isolated.program_host import Struck
 from cluster.worlds.lockstep import programs
 from cluster.worlds.lockstep.assertion_files import AssertionFiles
@@ -31,7 +32,7 @@ from cluster.worlds.lockstep.call_log import CallLog
 from cluster.worlds.lockstep.children_and_locks import ChildrenAndLocks
 from cluster.worlds.lockstep.clock_page import ClockPage, trapping_like_guests
 from cluster.worlds.lockstep.clocks import SECOND_NS
-from cluster.worlds.lockstep.devices import make_network
+from cluster.worlds.lockstep.devices import change_address, make_network
 from cluster.worlds.lockstep.disk import Crashed, Disk
 from cluster.worlds.lockstep.facts import Facts
 from cluster.worlds.lockstep.fifos import Fifos
@@ -147,19 +148,21 @@ class Supervisor:
         self._scheduler = scheduler = Scheduler(page.clock, self._draws("schedule"))
         self._log = CallLog(calls, page.clock, simulation.calls_of) if calls else None
         self.tracer = Tracer(scheduler, page, self._log)
-        places = addresses(simulation.nodes)
+        places = addresses(simulation.nodes, simulation.containers)
         world.name_hosts(places)
         self._nodes = {name: Node(name, ip, simulation.seed) for name, ip in places.items()}
         self.disks = {
             name: Disk(node, simulation.name_rule, simulation.loses_only, zeros=simulation.zeros)
             for name, node in self._nodes.items()
         }
-        for name, node in self._nodes.items():
-            node.network = make_network(node.address)
-            world.add_device(self.disks[name].number)
+        for disk in self.disks.values():
+            world.add_device(disk.number)
         self.prepared = Prepared(simulation.archive, logs.outside, self.disks, page.clock)
-        self.links = Links(self._draws("network"), simulation.nodes)
-        self._clients = Node(CLIENTS, BRIDGE_ADDRESS, simulation.seed)
+        owner = SharedNetworks(simulation.containers).owner
+        self.links = Links(self._draws("network"), simulation.nodes, owner)
+        bridge = bridge_for(simulation.containers)
+        self._clients = Node(CLIENTS, str(bridge.ip), simulation.seed)
+        self._make_networks(owner, str(bridge.netmask))
         self.processor_time = ProcessorTime(self._clients, self._nodes.values())
         self.network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])
         self.secrets = RunSecrets(Path(logs.outside + simulation.folder), is_guarded=False)
@@ -185,6 +188,16 @@ class Supervisor:
         self._must_tell_runner = False
         self.spinning: tuple[str, float] | None = None
         """The node whose thread has kept the clock still at the last check, and the seconds."""
+
+    def _make_networks(self, owner: Callable[[str], str], netmask: str) -> None:
+        self._clients.netmask = netmask
+        for name, node in self._nodes.items():
+            node.netmask = netmask
+            node.network_owner = self._nodes[owner(name)]
+            if node.network_owner is node:
+                node.network = make_network(node.address, netmask)
+        for node in self._nodes.values():
+            node.network = node.network_owner.network
 
     def _add_handlers(self, scheduler: Scheduler, page: ClockPage, world: FixedWorld) -> None:
         waits = Waits(scheduler)
@@ -221,6 +234,8 @@ class Supervisor:
         Raises Stopped and NotModelled.
         """
         self._clients.network = network
+        if gateway_of(self._simulation.containers):
+            change_address(network, self._clients.address, self._clients.netmask)
         self._world.show_named(self._simulation.named)
         give_roots(self._nodes, self._simulation.containers, self._simulation.images)
         self._page.install(self.tracer.adopt(runner, Program(self._clients, _runner_ended)))
@@ -231,7 +246,8 @@ class Supervisor:
         places = {name: node.address for name, node in self._nodes.items()}
         resolver = Resolver(zone_of(self._simulation.containers, places))
         for node in self._nodes.values():
-            resolver.listen(self.network.udp_socket(node))
+            if node.network_owner is node:
+                resolver.listen(self.network.udp_socket(node))
         return resolver
 
     def _run_threads(self, runner: int) -> None:

@@ -124,12 +124,12 @@ class TcpSockets:
         one.holder = (thread.process, descriptor)
         self.by_inode[one.inode] = one
         if one.address[1]:
-            self._bound.setdefault((one.node, one.address[1]), []).append(one)
+            self._bound.setdefault((one.node.network_owner, one.address[1]), []).append(one)
 
     def next_port(self, node: Node) -> int:
         """Return the next port for a socket that asks for none. The kernel would draw one."""
-        self._ports_given[node] += 1
-        return _FIRST_PORT + (self._ports_given[node] - 1) % PORTS
+        self._ports_given[node.network_owner] += 1
+        return _FIRST_PORT + (self._ports_given[node.network_owner] - 1) % PORTS
 
     def bind(self, one: TcpSocket, address: Address) -> int:
         """Give a socket its address, with a free port for port 0. Return the error, or 0."""
@@ -140,7 +140,7 @@ class TcpSockets:
         if not one.address[1] or (address[1] and self._is_taken(one)):
             one.address = before
             return errno.EADDRINUSE
-        self._bound.setdefault((one.node, one.address[1]), []).append(one)
+        self._bound.setdefault((one.node.network_owner, one.address[1]), []).append(one)
         return 0
 
     def listen(self, one: TcpSocket) -> int:
@@ -151,19 +151,21 @@ class TcpSockets:
         elif self._is_taken(one):  # with SO_REUSEADDR two can bind, but only one can listen
             return errno.EADDRINUSE
         one.state = LISTEN
-        self._listeners.setdefault((one.node, one.address[1]), []).append(one)
+        self._listeners.setdefault((one.node.network_owner, one.address[1]), []).append(one)
         return 0
 
     def listeners(self, node: Node, address: Address) -> list[TcpSocket]:
         """Return those that share the connections to an address. Some may be closed by now."""
-        on_port = self._listeners.get((node, address[1]), ())
+        on_port = self._listeners.get((node.network_owner, address[1]), ())
         found = [one for one in on_port if one.state == LISTEN and one.covers(address[0])]
         return [one for one in found if one.address[0] not in (ANY, ANY_6)] or found
 
     def open_at(self, node: Node) -> list[TcpSocket]:
         """Return the sockets that the guests of a node have, oldest first."""
         self._sweep()
-        return [one for one in self.by_inode.values() if one.node is node]
+        return [
+            one for one in self.by_inode.values() if one.node.network_owner is node.network_owner
+        ]
 
     def time_wait(self, one: TcpSocket) -> None:
         """Let a socket that was the first to end its connection keep its port for a while."""
@@ -171,10 +173,10 @@ class TcpSockets:
 
     def _is_free(self, one: TcpSocket, port: int) -> bool:
         # TIME_WAIT does not count: Linux has all ports for each peer, and we have them once.
-        return not any(other.inode for other in self._bound.get((one.node, port), ()))
+        return not any(other.inode for other in self._bound.get((one.node.network_owner, port), ()))
 
     def _is_taken(self, one: TcpSocket) -> bool:
-        key = (one.node, one.address[1])
+        key = (one.node.network_owner, one.address[1])
         if any(map(one.collides_with, self._bound.get(key, ()))):
             self._sweep()
         return any(map(one.collides_with, self._bound.get(key, ())))

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from cluster.long_waits import named_wait
 from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_VARIABLE
 from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.errors import WorldFailed
@@ -44,20 +45,21 @@ class ContainerCommands:
     async def await_setup(self) -> None:
         """Wait until a program has reported ``setup_complete``. Raises WorldFailed."""
         end_s = time.monotonic() + self._setup_s
-        while not any(slot.has_completed_setup() for slot in self._slots.values()):
-            for name, slot in self._slots.items():
-                if not slot.running and not slot.is_done:
+        with named_wait(f"setup_complete from one of {', '.join(self._slots)}"):
+            while not any(slot.has_completed_setup() for slot in self._slots.values()):
+                for name, slot in self._slots.items():
+                    if not slot.running and not slot.is_done:
+                        raise WorldFailed(
+                            f"{name} ended with exit code {slot.exit_code} before setup_complete. "
+                            + quoted_log(slot.host.log)
+                        )
+                if time.monotonic() > end_s:
                     raise WorldFailed(
-                        f"{name} ended with exit code {slot.exit_code} before setup_complete. "
-                        + quoted_log(slot.host.log)
+                        f"no container reported setup_complete within {self._setup_s:g} s: send it "
+                        f"from an entrypoint, by an SDK or to ${OUTPUT_VARIABLE}/{OUTPUT_FILE}, "
+                        "or raise ready_timeout_s"
                     )
-            if time.monotonic() > end_s:
-                raise WorldFailed(
-                    f"no container reported setup_complete within {self._setup_s:g} s: send it "
-                    f"from an entrypoint, by an SDK or to ${OUTPUT_VARIABLE}/{OUTPUT_FILE}, "
-                    "or raise ready_timeout_s"
-                )
-            await asyncio.sleep(_LOOK_S)
+                await asyncio.sleep(_LOOK_S)
         await asyncio.gather(*(slot.host.settle() for slot in self._slots.values()))
 
     def able(self, nodes: Sequence[str]) -> list[str]:

@@ -7,6 +7,7 @@ import re
 import time
 from collections.abc import Awaitable, Callable, Mapping
 
+from cluster.long_waits import named_wait
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.compose.left_out import how_to_leave_out
 from cluster.systems.services import has_client
@@ -77,19 +78,20 @@ class FirstStart:
             one for one in conditions - self._reached if self._slots[one[0]].incarnations
         )
         end_s = time.monotonic() + self._timeout_s
-        while True:
-            reasons = await asyncio.gather(*(self._why_not(*one) for one in asked))
-            await self._restart_or_fail()
-            if met := {one for one, reason in zip(asked, reasons, strict=True) if not reason}:
-                self._reached |= met
-                return
-            if time.monotonic() > end_s:
-                name = asked[0][0]
-                raise WorldFailed(
-                    f"{name} was not ready after {self._timeout_s:g} s ({reasons[0]})"
-                    f"{self._advice(name)}. " + quoted_log(self._slots[name].host.log)
-                )
-            await asyncio.sleep(readiness.READY_INTERVAL_S)
+        with named_wait(f"the first start of {', '.join(dict(asked))}"):
+            while True:
+                reasons = await asyncio.gather(*(self._why_not(*one) for one in asked))
+                await self._restart_or_fail()
+                if met := {one for one, reason in zip(asked, reasons, strict=True) if not reason}:
+                    self._reached |= met
+                    return
+                if time.monotonic() > end_s:
+                    name = asked[0][0]
+                    raise WorldFailed(
+                        f"{name} was not ready after {self._timeout_s:g} s ({reasons[0]})"
+                        f"{self._advice(name)}. " + quoted_log(self._slots[name].host.log)
+                    )
+                await asyncio.sleep(readiness.READY_INTERVAL_S)
 
     async def _why_not(self, name: str, condition: str) -> str:
         slot, container = self._slots[name], self._containers[name]

@@ -12,6 +12,8 @@ from typing import Any, cast
 
 import msgspec
 
+from cluster.systems.compose.deployment import containers_of
+from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.systems.system import System
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.message_points import MessageKind, MessageWatch
@@ -40,6 +42,7 @@ class HostFaults(NodeProcesses):
         super().__init__(system, nodes, hosts)
         self._leaderships: dict[str, Leadership] = {}
         """Of each service, once the nodes are made."""
+        self._shared = SharedNetworks(containers_of(system))
         self._network_turn = asyncio.Lock()
         self._limits: dict[str, Limits] = {}
         self._directories = DataDirectories({name: folder / "nodes" / name for name in nodes})
@@ -50,9 +53,10 @@ class HostFaults(NodeProcesses):
         """See `World`. The trace says who led before, because a cut works by whom it isolates."""
         for leadership in self._leaderships.values():
             await leadership.update()
-        self._is_cut = bool(links)
-        self._fault("cut" if links else "heal", _links(links))
-        await self._network("cut", links)
+        hit = self._shared.links_hit(links)
+        self._is_cut = bool(hit)
+        self._fault("cut" if links else "heal", _links(hit))
+        await self._network("cut", self._shared.between_owners(hit))
 
     def note_empty_cut(self) -> None:
         """See `Programs`."""
@@ -60,13 +64,15 @@ class HostFaults(NodeProcesses):
 
     async def cut_clients(self, nodes: Sequence[str]) -> None:
         """See `ClientFaults`."""
+        nodes = self._shared.nodes_hit(nodes)
         self._fault("cut-clients", " ".join(nodes))
-        await self._network("cut_clients", nodes)
+        await self._network("cut_clients", [one for one in nodes if self._shared.owner(one) == one])
 
     async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
         """See `LinkFaults`."""
+        links = self._shared.links_hit(links)
         self._fault("degrade", _links(links))
-        await self._network("degrade", links, fault)
+        await self._network("degrade", self._shared.between_owners(links), fault)
 
     async def heal(self) -> None:
         """See `World`."""

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
+from cluster.long_waits import named_wait
 from cluster.systems.services import has_client, is_worker
 from cluster.systems.system import System
 from cluster.trace import Event, Fault
@@ -135,24 +136,26 @@ async def after_start(system: System, slot: NodeSlot) -> None:
 async def await_first_start(system: System, slots: Sequence[NodeSlot]) -> None:
     """Wait until all of `slots` are ready. Raises WorldFailed with the log of one that is not."""
     end_s = time.monotonic() + system.ready_timeout_s
-    while missing := await not_ready(system, slots):
-        waiting = [slot for slot in slots if slot.node.name in missing]
-        # The node that ended first may have taken the others with it.
-        for slot in sorted(waiting, key=lambda one: one.incarnations[-1].ended_ns):
-            if slot.exit_code == 0:
-                raise _not_in_foreground(slot)
-            if slot.exit_code is not None:
+    missing = {slot.node.name: "" for slot in slots}
+    with named_wait(lambda: f"the first start of {', '.join(missing)}"):
+        while missing := await not_ready(system, slots):
+            waiting = [slot for slot in slots if slot.node.name in missing]
+            # The node that ended first may have taken the others with it.
+            for slot in sorted(waiting, key=lambda one: one.incarnations[-1].ended_ns):
+                if slot.exit_code == 0:
+                    raise _not_in_foreground(slot)
+                if slot.exit_code is not None:
+                    raise WorldFailed(
+                        f"{slot.node.name} ended with exit code {slot.exit_code} "
+                        "before it was ready. " + quoted_log(slot.host.log)
+                    )
+            if time.monotonic() > end_s:
+                name = waiting[0].node.name
                 raise WorldFailed(
-                    f"{slot.node.name} ended with exit code {slot.exit_code} before it was ready. "
-                    + quoted_log(slot.host.log)
+                    f"{name} was not ready after {system.ready_timeout_s:g} s ({missing[name]}). "
+                    + quoted_log(waiting[0].host.log)
                 )
-        if time.monotonic() > end_s:
-            name = waiting[0].node.name
-            raise WorldFailed(
-                f"{name} was not ready after {system.ready_timeout_s:g} s ({missing[name]}). "
-                + quoted_log(waiting[0].host.log)
-            )
-        await asyncio.sleep(READY_INTERVAL_S)
+            await asyncio.sleep(READY_INTERVAL_S)
 
 
 def require_foreground(slots: Iterable[NodeSlot]) -> None:
@@ -177,10 +180,11 @@ def _not_in_foreground(slot: NodeSlot) -> SystemMistake:
 async def await_ready(system: System, slot: NodeSlot, timeout_s: float) -> bool:
     """Return whether a node becomes ready within `timeout_s`, and before it ends."""
     end_s = time.monotonic() + timeout_s
-    while await _why_not_ready(system, slot):
-        if not slot.running or time.monotonic() > end_s:
-            return False
-        await asyncio.sleep(READY_INTERVAL_S)
+    with named_wait(f"{slot.node.name} to serve"):
+        while await _why_not_ready(system, slot):
+            if not slot.running or time.monotonic() > end_s:
+                return False
+            await asyncio.sleep(READY_INTERVAL_S)
     return True
 
 

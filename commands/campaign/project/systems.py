@@ -229,7 +229,7 @@ def _in_file(path: Path, *, as_stack: bool) -> type[System]:
 
 def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool) -> type[System]:
     try:
-        deployment = with_test_commands(load_deployment(path.absolute()))
+        deployment = with_test_commands(load_deployment(path.absolute(), as_up=as_stack))
         files = {python_client(one.settings) for one in deployment.containers.values()} - {""}
         clients = {file: _client_in(path.absolute().parent / file) for file in sorted(files)}
         return composed(deployment, path.absolute(), base, clients=clients, as_stack=as_stack)

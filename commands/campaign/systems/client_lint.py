@@ -22,7 +22,7 @@ from cluster.systems.services import all_nodes, methods_at, stores_of
 from cluster.systems.system import Node, System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.isolated.hosts import IsolatedHosts
-from cluster.worlds.isolated.namespaces import NETWORK
+from cluster.worlds.isolated.namespaces import bridge_for
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.system.leadership import names_of
@@ -230,6 +230,7 @@ def lint_system(
     """
     names = all_nodes(system, system.nodes)
     hosts = IsolatedHosts(names, folder, containers=containers_of(system))
+    network = str(bridge_for(containers_of(system)).network)
     world = SystemWorld(system, names, hosts=hosts, folder=folder)
     found: list[MethodLint] = []
     unchecked: list[str] = []
@@ -249,7 +250,7 @@ def lint_system(
             known = [name for name, probe in METHODS.items() if rest >= {name, *probe.needs}]
             unchecked.extend(sorted({*METHODS} & rest - {*known}))
             found.extend(
-                await lint_client(system, world.places(), known, NETWORK, has, promises=promises)
+                await lint_client(system, world.places(), known, network, has, promises=promises)
             )
         finally:
             await world.down()

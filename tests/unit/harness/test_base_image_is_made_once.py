@@ -25,3 +25,15 @@ def test_two_commands_that_both_miss_the_base_make_it_once(tmp_path, monkeypatch
         tags = {*pool.map(make, range(2))}
 
     assert (tags, len(made)) == ({base.bootstrap_tag()}, 1)
+
+
+def test_tests_make_the_base_without_trying_to_pull_it(monkeypatch) -> None:
+    """A user gets the official image."""
+    pulled = []
+    client = SimpleNamespace(images=SimpleNamespace(pull=pulled.append))
+    monkeypatch.setattr(base, "has_image", lambda *_: False)
+    monkeypatch.setattr(base, "_bootstrap", lambda *_: "made here")
+
+    assert (base.base_image(client, "", print), pulled) == ("made here", [])
+    monkeypatch.delenv("REPRISE_NO_PULL")
+    assert (base.base_image(client, "", print), pulled) == (base.OFFICIAL, [base.OFFICIAL])

@@ -22,15 +22,15 @@ START = "20261129T220159.897Z"
 
 @pytest.fixture
 def images(tmp_path, monkeypatch) -> dict[str, str]:
-    """Name -> id in a stand-in for Docker, the oldest first."""
+    """Name -> id in a stand-in for Docker, the oldest first. The id of a build tells its input."""
     ids = {"base:latest": "1", "other:latest": "2"}
 
-    def docker(command, _given=""):
+    def docker(command, _timeout_s=0):
         match command[1:]:
             case ["images", *_]:
-                return "".join(f"{name} {ids[name]}\n" for name in reversed(ids))
-            case ["build", _, "--tag", tag, *_]:
-                ids[tag] = tag
+                return "".join(f"{name} {ids[name].split()[0]}\n" for name in reversed(ids))
+            case ["build", _, "--tag", tag, *options, "--file", file, "--", _]:
+                ids[tag] = " ".join([tag, *options, Path(file).read_text()])
             case ["rmi", *tags]:
                 for tag in tags:
                     del ids[tag]
@@ -41,7 +41,7 @@ def images(tmp_path, monkeypatch) -> dict[str, str]:
         return ""
 
     monkeypatch.setattr(engine, "output_of", docker)
-    monkeypatch.setattr(loading, "resolved", lambda file: project_in(file.parent))
+    monkeypatch.setattr(loading, "resolved", lambda around: project_in(around.folder))
     write(tmp_path, "Dockerfile", "FROM base\nCOPY . .\nRUN git describe")
     return ids
 
@@ -51,7 +51,7 @@ def project_in(folder: Path):
 
 
 def built(folder: Path) -> str:
-    return engine.images_of(project_in(folder))["db"]["Id"]
+    return engine.images_of(project_in(folder))["db"]["Id"].split()[0]
 
 
 def write(folder: Path, name: str, text: str = "") -> Path:
@@ -169,11 +169,56 @@ def test_only_the_newest_built_images_stay(tmp_path, images):
     assert [*images] == ["base:latest", "other:latest", *newest, new]
 
 
-@pytest.mark.parametrize("name", ["compose.override.yaml", "docker-compose.override.yml"])
-def test_each_override_file_that_compose_would_read_is_named(tmp_path, images, name):
-    """Its name need not match that of the compose file."""
-    write(tmp_path, name)
+def chain(folder: Path, recipe: str, **build):
+    write(folder, "app/Dockerfile", recipe)
+    write(folder, "lib/Dockerfile", "FROM base")
+    app = {"build": {"context": str(folder / "app"), **build}}
+    lib = {"build": {"context": str(folder / "lib")}, "image": "other"}
+    return {"services": {"app": app, "lib": lib}}
 
-    [note] = loading.load_deployment(write(tmp_path, "compose.yaml")).notes
 
-    assert note.startswith(f"{name} is not read")
+@pytest.mark.parametrize(
+    "recipe",
+    [
+        "from --platform=linux docker.io/library/other:latest AS other",
+        "ARG NAME=other\nFROM ${NAME}",
+        "FROM base\nCOPY --from=other /a /a",
+        "FROM shared",
+    ],
+)
+def test_a_service_is_built_from_todays_build_of_another(tmp_path, images, recipe):
+    """The user's older image keeps its name, and nothing is built twice."""
+    project = chain(tmp_path, recipe, additional_contexts={"shared": "service:lib"})
+    before = engine.images_of(project)
+    assert engine.images_of(project) == before
+    write(tmp_path, "lib/new")
+
+    found = engine.images_of(project)
+
+    assert found["lib"]["Id"].split()[0] in found["app"]["Id"] != before["app"]["Id"]
+    assert images["other:latest"] == "2"
+
+
+def test_a_stage_is_not_taken_for_the_image_of_a_service(tmp_path, images):
+    """The keys of the build become its options."""
+    recipe = "FROM base AS other\nFROM other"
+    project = chain(tmp_path, recipe, labels={"a": "b"}, extra_hosts=["h=10.0.0.1"], shm_size=9)
+
+    given = engine.images_of(project)["app"]["Id"]
+
+    assert given.endswith(f" --shm-size=9 --label=a=b --add-host=h:10.0.0.1 {recipe}")
+
+
+def test_builds_that_need_each_other_are_refused(tmp_path, images):
+    """A service without `image` has the name that Compose gives it."""
+    project = {"name": "shop", **chain(tmp_path, "FROM other")}
+    write(tmp_path, "lib/Dockerfile", "FROM shop-app")
+
+    with pytest.raises(ValueError, match="app, lib need each other"):
+        engine.images_of(project)
+
+
+def test_no_test_pulls_the_image_of_a_service(images):
+    """The refusal says how to run without it."""
+    with pytest.raises(ValueError, match=r"service db: .*REPRISE_NO_PULL.*leave_out"):
+        engine.images_of({"services": {"db": {"image": "absent"}}})

@@ -13,6 +13,7 @@ import pytest
 
 from cluster.systems.compose.composed import composed
 from cluster.systems.compose.reader import check, deployment_of
+from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.systems.services import client_nodes, named_groups
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.archives import unpack
@@ -65,6 +66,42 @@ def test_what_cannot_run_is_refused_by_name(keys, message):
     """The message has the key."""
     with pytest.raises(ValueError, match=message):
         system({"db": keys}, volumes={"theirs": {"external": True}})
+
+
+def test_fixed_addresses_give_the_run_its_subnet():
+    """Other nodes get free addresses of it, and no address may be taken twice."""
+    fixed = {"networks": {"default": {"ipv4_address": "10.5.0.2"}}}
+    networks = {"default": {"ipam": {"config": [{"subnet": "10.5.0.0/16"}]}}}
+
+    found = read({"app": {}, "db": fixed}, networks=networks)
+
+    assert [one.address for one in found.containers.values()] == ["10.5.0.3", "10.5.0.2"]
+    assert found.notes == ()
+    with pytest.raises(ValueError, match=r"ipv4_address: app has 10\.5\.0\.2 too"):
+        read({"app": fixed, "db": fixed}, networks=networks)
+
+
+def test_a_database_keeps_its_folder_inside_a_mount_of_the_whole_project():
+    """Otherwise its power loss would take nothing. A volume still covers what is below it."""
+    app = {"volumes": ["/p:/app", "/app/logs"]}
+    db = {"volumes": ["/p/conf:/conf:ro", "/p/data:/data", "/p/logs/db:/logs"]}
+
+    found = read({"app": app, "db": db}).containers.values()
+
+    shared = {mount.target: mount.kept_by for one in found for mount in one.mounts if mount.kept_by}
+    assert shared == {"/app/data": ("db", "/data"), "/conf": ("app", "/app/conf")}
+
+
+def test_nodes_of_one_network_are_on_one_side_of_a_partition():
+    """That is the side of the database, even if the network is another's."""
+    services = {"vpn": {}, "db": {**REDIS, "network_mode": "service:vpn"}, "a": {}, "b": {}}
+    shared = SharedNetworks(read(services).containers)
+
+    hit = shared.links_hit([(one, other) for one in ("db", "a") for other in ("vpn", "b")])
+
+    assert hit == [("db", "b"), ("vpn", "b"), ("a", "b")]
+    assert shared.between_owners(hit) == hit[1:]
+    assert shared.nodes_hit(["vpn"]) == ["db", "vpn"]
 
 
 def test_keys_without_effect_are_named():

@@ -11,7 +11,7 @@ import yaml
 
 from cluster.systems.compose import loading
 from cluster.systems.compose.dockerignore import DockerIgnore
-from cluster.systems.compose.surroundings import Surroundings
+from cluster.systems.compose.surroundings import CHOOSE_SERVICES, Surroundings
 from commands.campaign.project.copies import choose_copy
 from commands.campaign.project.keeping import Used, keep_project
 from harness.records.project import read_project
@@ -45,7 +45,8 @@ KEPT = {"compose.yaml", "Dockerfile", ".dockerignore", "start.sh", "conf/db"}
 def project(tmp_path, monkeypatch) -> Path:
     """A project, with stand-ins for Compose and Docker."""
 
-    def resolved(file: Path):
+    def resolved(around: Surroundings):
+        file = around.parts[0]
         return yaml.safe_load(file.read_text().replace("./", f"{file.parent}/"))
 
     monkeypatch.setattr(loading, "resolved", resolved)
@@ -104,7 +105,7 @@ def test_variables_are_found_in_each_file_and_form(tmp_path):
 
     found = Surroundings(tmp_path / "compose.yaml")
 
-    assert found.names == {"ONE", "two", "COMPOSE_PROFILES"}
+    assert found.names == {"ONE", "two", *CHOOSE_SERVICES}
     assert found.env_files == {"a/vars": {"A": "a#1", "C": "$A\nc", "D": 'a#1"', "E": ""}}
 
 
@@ -124,6 +125,37 @@ def test_a_run_keeps_no_secret_of_a_context_or_a_mount(project, mounts):
     assert ("private/account" in record.files) == ("/app" in mounts)
     values = {one.name: one.value for one in record.deployment.taken if one.is_stored}
     assert values == {"SYNC": "no", "LEVEL": "debug", "PEERS": "a:1,b:2"}
+
+
+@pytest.mark.parametrize(("variable", "is_kept"), [("A=b", True), ("API_TOKEN=DUMMY_6", False)])
+def test_an_override_is_kept_unless_it_adds_a_password(project, tmp_path, variable, is_kept):
+    """A replay misses it then. The kept copy has the name of the original's project."""
+    write(project, {"compose.override.yml": f"services: {{db: {{environment: [{variable}]}}}}"})
+    run = stored(project)
+    project.rename(tmp_path / "gone")
+
+    copy = choose_copy(run)
+
+    assert "DUMMY" not in str(texts_in(run.path))
+    assert (run.path / "project/compose.override.yml").exists() == is_kept
+    assert ("compose.override.yml" in copy.doubt) != is_kept
+    assert Surroundings(Path(copy.system)).project == "mine"
+
+
+def test_a_mounted_password_file_is_not_kept(project):
+    """It need not be declared as a secret."""
+    variable = "    environment: {DB_PASSWORD_FILE: /conf/db}\n    volumes:"
+    write(project, {"compose.yaml": FILES["compose.yaml"].replace("    volumes:", variable)})
+
+    assert KEPT - texts_in(stored(project).path / "project").keys() == {"conf/db"}
+
+
+def test_a_secret_cannot_become_the_name_of_a_system(project):
+    """No mask reaches the names of folders."""
+    write(project, {"compose.override.yml": "x-reprise: {name: $URL}"})
+
+    with pytest.raises(ValueError, match=r"name is stored .*keep_variables: \[URL\]"):
+        stored(project)
 
 
 def test_the_ignore_file_of_a_dockerfile_counts_too(project):

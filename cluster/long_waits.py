@@ -1,0 +1,37 @@
+"""Tells the user on standard error what a run is waiting for, once that has taken long."""
+
+from __future__ import annotations
+
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+LONG_S = 10.0
+_is_simulated = threading.Event()
+
+
+def name_no_waits() -> None:
+    """Call this inside a simulation: its waits take no real time, and a thread would change it."""
+    _is_simulated.set()
+
+
+@contextmanager
+def named_wait(what: str | Callable[[], str]) -> Iterator[None]:
+    """Say `what` the block waits for if it lasts `LONG_S`. The text is not masked."""
+    if _is_simulated.is_set():
+        yield
+        return
+
+    def say() -> None:
+        text = what if isinstance(what, str) else what()
+        sys.stderr.write(f"reprise: after {LONG_S:g} s, still waiting for {text}\n")
+
+    timer = threading.Timer(LONG_S, say)
+    timer.daemon = True
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+        timer.join()  # a process with a second thread cannot enter a user namespace
