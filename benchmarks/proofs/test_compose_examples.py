@@ -59,10 +59,9 @@ def test_an_example_is_valid_and_its_control_is_not(reprise, example, world):
 def test_the_stack_is_valid_unless_its_job_is_not_idempotent(reprise, world):
     """Its client is a file in Python, and its worker exits whenever a store is away."""
     subprocess.run([EXAMPLES / "base-images.sh", "stack"], check=True)
-    words = ["search", "--system", EXAMPLES / "stack/compose.yaml", "--world", world, "--jobs", "1"]
+    words = ["run", "--scenario", EXAMPLES / "stack/crashes.toml", "--world", world]
 
-    safe = reprise(*words, "--seeds", "3")
-    control = reprise(*words, "--seeds", "3", IDEMPOTENT="no")
+    safe, control = reprise(*words), reprise(*words, IDEMPOTENT="no")
 
     assert safe.startswith("VALID"), safe
     assert control.startswith("INVALID"), control
