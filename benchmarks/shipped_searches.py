@@ -7,7 +7,8 @@
 alarm of Reprise, and somebody has to find out which.
 
 ``pace`` searches Redis and etcd for a minute, in turns with another checkout, and compares the
-faults of their finished seeds. Disks leave no zeros, so that both systems stay healthy.
+faults of their finished seeds. Disks leave no zeros, so that both systems stay healthy. A pair
+in which a search does not pass is left out, since earlier releases then store no totals.
 
 Both can be stopped, and go on from what --store has.
 """
@@ -67,15 +68,19 @@ def pace(given: argparse.Namespace) -> None:
         for pair in range(given.pairs):
             words = ["--system", system, "--seed", given.seed + SEED_STEP * pair, "--no-zeros"]
             words += ["--budget", "1m", "--keep-going", *given.search]
-            rates = []
-            for checkout in (ROOT, given.beside.resolve()):
-                found = recorded_search(given.store / system, words, checkout / "reprise")
-                if found["valid"] is None:
-                    sys.exit(f"{checkout}: {found['error']}")
-                rates.append(60 * faults_of(found) / found["took_s"])
+            both = [
+                recorded_search(given.store / system, words, checkout / "reprise")
+                for checkout in (ROOT, given.beside.resolve())
+            ]
+            verdicts = [found["valid"] for found in both]
+            if verdicts != [True, True]:
+                print(f"{system}: left out a pair with the verdicts {verdicts}", flush=True)
+                continue
+            rates = [60 * faults_of(found) / found["took_s"] for found in both]
             print(f"{system}: {rates[0]:.0f} faults a minute, beside {rates[1]:.0f}", flush=True)
             ratios.append(rates[0] / rates[1])
-        print(f"{system}: median ratio {median(ratios):.2f}", flush=True)
+        if ratios:
+            print(f"{system}: median ratio {median(ratios):.2f}", flush=True)
 
 
 def main() -> None:
