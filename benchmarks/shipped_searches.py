@@ -7,8 +7,9 @@
 alarm of Reprise, and somebody has to find out which.
 
 ``pace`` searches Redis and etcd for a minute, in turns with another checkout, and compares the
-faults of their finished seeds. Disks leave no zeros, so that both systems stay healthy. A pair
-in which a search does not pass is left out, since earlier releases then store no totals.
+faults of their finished seeds. So that both systems stay healthy, disks leave no zeros, Redis gets
+no transactions and etcd no watches. A pair in which a search does not pass is left out, since
+earlier releases then store no totals.
 
 Both can be stopped, and go on from what --store has.
 """
@@ -31,6 +32,7 @@ from harness.store import open_run
 from reports.guarantees import fault_count
 
 OPTIONS = {"maelstrom": ["set", "-o", f"command=python3 {ROOT}/examples/maelstrom/broadcast.py"]}
+HEALTHY = {"redis": "counter+queue+register+set", "etcd": "append+register+set"}
 SEED_STEP = 1009
 
 
@@ -67,7 +69,7 @@ def pace(given: argparse.Namespace) -> None:
         ratios = []
         for pair in range(given.pairs):
             words = ["--system", system, "--seed", given.seed + SEED_STEP * pair, "--no-zeros"]
-            words += ["--budget", "1m", "--keep-going", *given.search]
+            words += [HEALTHY[system], "--budget", "1m", "--keep-going", *given.search]
             both = [
                 recorded_search(given.store / system, words, checkout / "reprise")
                 for checkout in (ROOT, given.beside.resolve())
