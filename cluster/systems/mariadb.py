@@ -108,7 +108,7 @@ def arguments(settings: Mapping[str, Any]) -> list[str]:
 class Client:
     """One connection. Its methods block; none is tried again."""
 
-    prefix = ""
+    name_prefix = ""
     """How the names of its tables begin."""
 
     def __init__(
@@ -145,7 +145,7 @@ class Client:
             self.ask(f"create database {condition}reprise")
         place = "" if self._database else "reprise."
         for table in _TABLES:
-            self.ask(f"create table {condition}{place}{self.prefix}{table}")
+            self.ask(f"create table {condition}{place}{self.name_prefix}{table}")
 
     def ask(self, statement: str, *arguments: Any) -> tuple[int, Sequence[Sequence[Any]]]:
         """Run a statement; return the number of rows that it changed, and those that it found."""
@@ -161,7 +161,7 @@ class Client:
             raise
 
     def _ask_ours(self, statement: str, *arguments: Any) -> tuple[int, Sequence[Sequence[Any]]]:
-        return self.ask(statement.replace("{prefix}", self.prefix), *arguments)
+        return self.ask(statement.replace("{prefix}", self.name_prefix), *arguments)
 
     def read(self, key: str) -> int | None:
         """Return the value of `key`."""

@@ -136,7 +136,7 @@ class PostgreSQL(Shipped):
 class Client:
     """One connection. Serialization failures and deadlocks are definite failures."""
 
-    prefix = ""
+    name_prefix = ""
     """How the names of its tables begin."""
 
     def __init__(
@@ -189,7 +189,7 @@ class Client:
         await self._connection.execute(self._named(_TABLES))
         for table in ("registers", "elements", "lists", "accounts") if value_bytes else ():
             await self._connection.execute(
-                _PADDING.format(table=self.prefix + table, size=value_bytes)
+                _PADDING.format(table=self.name_prefix + table, size=value_bytes)
             )
 
     async def checkpoint(self) -> None:
@@ -206,7 +206,8 @@ class Client:
 
     async def read(self, key: str) -> int | None:
         """Return the value of `key`."""
-        return await self._ask("fetchval", "select v from {prefix}registers where k = $1", key)  # type: ignore[no-any-return]
+        query = "select v from {prefix}registers where k = $1"
+        return await self._ask("fetchval", query, key)  # type: ignore[no-any-return]
 
     async def write(self, key: str, value: int) -> None:
         """Set `key`."""
@@ -276,7 +277,7 @@ class Client:
         }
 
     def _named(self, query: str) -> str:
-        return query.replace("{prefix}", self.prefix)
+        return query.replace("{prefix}", self.name_prefix)
 
     async def _ask(self, method: str, query: str, *arguments: Any) -> Any:
         try:

@@ -81,35 +81,35 @@ class Client(KeyValueClient):
     async def cas(self, key: str, old: Any, new: Any) -> None:
         """Replace `old` by `new`."""
         if not await self.ask(
-            "EVAL", _CAS, 1, self._key(key), self._stored(old), self._stored(new)
+            "EVAL", _CAS, 1, self._prefixed(key), self._stored(old), self._stored(new)
         ):
             raise Fail("another value was found")
 
     async def add(self, element: int) -> None:
         """Add an element to the set."""
-        await self.ask("SADD", self._key("elements"), element)
+        await self.ask("SADD", self._prefixed("elements"), element)
 
     async def elements(self) -> list[int]:
         """Return the set."""
-        with decoding(await self.ask("SMEMBERS", self._key("elements"))) as elements:
+        with decoding(await self.ask("SMEMBERS", self._prefixed("elements"))) as elements:
             return _numbers(elements)
 
     async def increment(self, amount: int) -> None:
         """Increase the counter."""
-        await self.ask("INCRBY", self._key("counter"), amount)
+        await self.ask("INCRBY", self._prefixed("counter"), amount)
 
     async def count(self) -> int:
         """Return the counter."""
-        with decoding(await self.ask("GET", self._key("counter"))) as count:
+        with decoding(await self.ask("GET", self._prefixed("counter"))) as count:
             return 0 if count is None else int(count)
 
     async def enqueue(self, element: int) -> None:
         """Add an element to the end of the queue."""
-        await self.ask("RPUSH", self._key("queue"), element)
+        await self.ask("RPUSH", self._prefixed("queue"), element)
 
     async def dequeue(self) -> int | None:
         """Remove and return the first element of the queue; None if there is none."""
-        with decoding(await self.ask("LPOP", self._key("queue"))) as element:
+        with decoding(await self.ask("LPOP", self._prefixed("queue"))) as element:
             return None if element is None else int(element)
 
     async def rewrite_log(self) -> None:
@@ -119,7 +119,9 @@ class Client(KeyValueClient):
     async def txn(self, operations: list[list[Any]]) -> list[list[Any]]:
         """Read and append to lists in one transaction."""
         commands = [
-            ("LRANGE", self._key(key), 0, -1) if f == "r" else ("RPUSH", self._key(key), value)
+            ("LRANGE", self._prefixed(key), 0, -1)
+            if f == "r"
+            else ("RPUSH", self._prefixed(key), value)
             for f, key, value in operations
         ]
         replies = await self.ask_at_once([("MULTI",), *commands, ("EXEC",)])

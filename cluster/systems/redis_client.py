@@ -32,7 +32,7 @@ class ErrorReply(RuntimeError):
 class KeyValueClient:
     """A connection to one server. Values are kept as JSON."""
 
-    prefix = ""
+    name_prefix = ""
     """How the names of its keys begin."""
 
     def __init__(
@@ -89,15 +89,15 @@ class KeyValueClient:
 
     async def read(self, key: str) -> Any:
         """Return the value of `key`, or None."""
-        with decoding(await self.ask("GET", self._key(key))) as value:
+        with decoding(await self.ask("GET", self._prefixed(key))) as value:
             return None if value is None else json.loads(value)
 
     async def write(self, key: str, value: Any) -> None:
         """Set `key`."""
-        await self.ask("SET", self._key(key), self._stored(value))
+        await self.ask("SET", self._prefixed(key), self._stored(value))
 
-    def _key(self, name: object) -> str:
-        return f"{self.prefix}{name}"
+    def _prefixed(self, name: object) -> str:
+        return f"{self.name_prefix}{name}"
 
     def _stored(self, value: Any) -> str:
         return json.dumps(value).ljust(self._value_bytes)

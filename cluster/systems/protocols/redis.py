@@ -38,7 +38,7 @@ class Redis(ConnectsLater):
     def unconnected(self, node: Node) -> KeyValueClient:
         kind = redis.Client if self.is_original else KeyValueClient
         client = kind(node, value_bytes=self.value_bytes, login=self.login_at(node))
-        client.prefix = self.prefix
+        client.name_prefix = self.prefix
         return client
 
     async def term(self, node: Node) -> int:

@@ -54,7 +54,7 @@ class PostgreSQL(ConnectsLater):
 
     def unconnected(self, node: Node) -> postgresql.Client:
         client = postgresql.Client(node, slow=self.slow and self.is_original, **self.login_at(node))
-        client.prefix = self.prefix
+        client.name_prefix = self.prefix
         return client
 
     def maintenance(self) -> tuple[str, ...]:
@@ -124,7 +124,7 @@ class MariaDB(Protocol):
             client = mariadb.Client(node, **arguments)
         except RuntimeError:  # MySQL wants the password encrypted, and PyMySQL has no RSA library
             client = mariadb.Client(node, **arguments, ssl_disabled=False)
-        client.prefix = self.prefix
+        client.name_prefix = self.prefix
         return client
 
 
