@@ -271,6 +271,10 @@ def _cursor(reply: dict[str, Any]) -> int:
         return int(reply["cursor"]["id"])
 
 
+class Int32(int):
+    """A number for a field that takes no 64 bits."""
+
+
 def _document(values: dict[str, Any]) -> bytes:
     """Return a document in BSON."""
     body = b"".join(_element(name.encode() + b"\0", value) for name, value in values.items())
@@ -283,7 +287,8 @@ def _element(name: bytes, value: Any) -> bytes:
     if isinstance(value, bool):
         return b"\x08" + name + pack("<?", value)
     if isinstance(value, int):
-        return b"\x12" + name + pack("<q", value)
+        kind, form = (b"\x10", "<i") if isinstance(value, Int32) else (b"\x12", "<q")
+        return kind + name + pack(form, value)
     if isinstance(value, str):
         text = value.encode() + b"\0"
         return b"\x02" + name + pack("<i", len(text)) + text

@@ -125,9 +125,9 @@ class Client:
         self._session.stop()
         self._session.close()
 
-    def setup(self) -> None:
-        """Create the root and the parent of the elements, unless they exist."""
-        self._session.ensure_path(_ELEMENTS)
+    def setup(self, root: str) -> None:
+        """Create what clients with this `root` need, unless it exists."""
+        self._session.ensure_path(root + _ELEMENTS)
 
     def create(self, path: str, value: int | None = None) -> int:
         """Create a node of the tree."""

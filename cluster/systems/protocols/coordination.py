@@ -10,6 +10,8 @@ from cluster.systems.protocols.protocol import ConnectsLater, Protocol
 from cluster.systems.protocols.server import Server
 from cluster.systems.system import Node
 
+_ROOT = "/reprise"
+
 
 class Etcd(ConnectsLater):
     """The JSON gateway of etcd."""
@@ -43,15 +45,15 @@ class ZooKeeper(Protocol):
         return frozenset(dir(zookeeper.Client))
 
     def client(self, node: Node) -> zookeeper.Client:
-        return zookeeper.Client(node, value_bytes=self.value_bytes, root="/reprise")
+        return zookeeper.Client(node, value_bytes=self.value_bytes, root=_ROOT)
 
     async def ready(self, node: Node) -> None:
         await self.shipped().ready(node)
 
     async def create(self, node: Node) -> None:
         def create_znodes() -> None:
-            with closing(self.client(node)) as client:
-                client.setup()
+            with closing(zookeeper.Client(node)) as client:
+                client.setup(_ROOT)
 
         await asyncio.to_thread(create_znodes)
 

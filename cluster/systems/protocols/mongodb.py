@@ -9,7 +9,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Sequence
 from contextlib import closing
 from functools import lru_cache
-from typing import Any, Final
+from typing import Final
 from uuid import uuid4
 
 from cluster.systems import mongodb
@@ -116,8 +116,8 @@ async def _log_in(
     name = user.replace("=", "=3D").replace(",", "=2C")
     first = f"n={name},r={uuid4().hex}"
     start = {"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": f"n,,{first}".encode()}
-    reply: dict[str, Any] = await client.ask(start, database)
-    following = {"saslContinue": 1, "conversationId": reply["conversationId"]}
+    reply = await client.ask(start, database)
+    following = {"saslContinue": 1, "conversationId": mongodb.Int32(reply["conversationId"])}
     answer = scram_answer(password, first, reply["payload"].decode())
     reply = await client.ask({**following, "payload": answer.encode()}, database)
     if not reply["done"]:
