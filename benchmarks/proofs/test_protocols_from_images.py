@@ -19,8 +19,8 @@ TOOLS = "bash sh basename cat chmod chown cp dirname env expr grep id mkdir read
 SCENARIO = """
 workload = "{workload}"
 rate = 40.0
-time_limit_s = {seconds}
-options = {{ ready_timeout_s = 120 }}
+time_limit_s = 20
+options = {{ ready_timeout_s = 120{options} }}
 
 [[faults]]
 f = "episode"
@@ -68,8 +68,9 @@ def test_a_server_is_valid_unless_it_restores_a_backup(protocol, tmp_path, requi
     (project / "path").write_text(str(files[0].parent))
     monkeypatch.setenv("COMPOSE_PROFILES", protocol)
     monkeypatch.setenv("IMAGE", image)
-    workload, seconds = ("queue", 45) if protocol == "rabbitmq" else ("set", 20)
-    scenario = SCENARIO.format(workload=workload, seconds=seconds)
+    scenario = SCENARIO.format(workload="set", options="")
+    if protocol == "rabbitmq":  # a queue that is nearly empty has nothing to lose
+        scenario = SCENARIO.format(workload="queue", options=", enqueue_percent = 90")
 
     def run(restore: str):
         monkeypatch.setenv("RESTORE", restore)
