@@ -90,10 +90,14 @@ class Acceptance(msgspec.Struct, frozen=True):
         entry = str(Entry(words, to_blame))
         known = known_as(entry, self.weaknesses.get(found.node or found.store, ()))
         of_dependency = bool(known) and not faults and found.node in self.dependencies
+        with_all_faults = str(Entry(words, before))
+        is_listed = is_covered(with_all_faults, self.entries)
+        if is_listed and not is_covered(entry, self.entries):
+            entry = with_all_faults  # a night asks later whether the file still covers this entry
         return Sighting(
             cause=signature.stored,
             entry=entry,
-            is_accepted=of_dependency or is_covered(str(Entry(words, before)), self.entries),
+            is_accepted=of_dependency or is_listed,
             known=known,
             checker=signature.checker,
             of_dependency=of_dependency,
@@ -140,10 +144,13 @@ def masking(verdicts: Mapping[str, Verdict], run: Run, *, is_read_back: bool) ->
     if failed := next((one for one in last_repairs.values() if one.error), None):
         return obstructed(MASKED, {}, f"the hook repair failed at {failed.node}: {failed.error}")
     findings = [Finding.of(found) for one in verdicts.values() for found in one.evidence]
+    gaps = [one for one in findings if one.unchecked]
+    if obstacle := next((one for one in gaps if one.blocks_pass), None):
+        return obstructed(MASKED, {}, obstacle.unchecked)
     is_undecided = any(one.valid == "unknown" for one in verdicts.values())
     stays_down = any(one.stays_down for one in findings)
     if is_read_back and not (is_undecided and stays_down):
-        return None
+        return untested(MASKED, {}, gaps[0].unchecked) if gaps else None
     what = "one of them kept the run from reading its data back after all its faults"
     if stays_down and last_repairs:
         what += "; the hook repair did not help"

@@ -38,6 +38,10 @@ class Finding(Record):
     """Of an unknown verdict: whether the program, its client or a defect gave the reason. A second
     try would only hide that.
     """
+    unchecked: str = ""
+    """Of a violation: what else its checker could not decide. If the violation is accepted, the run
+    is unknown for this reason, and `blocks_pass` applies.
+    """
 
     workload: str = ""
     """In a run of several workloads: the one that it is about."""

@@ -20,6 +20,7 @@ from cluster.requests import Reply, ok, refused, unknown
 from cluster.systems.system import Fail, System
 from cluster.worlds.tape import Tape
 from commands.campaign.systems.plan import all_methods, plan_system
+from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Run
 from harness.checkers.run.availability import CATCH_UP
 from harness.history.journal import Journal
@@ -325,6 +326,8 @@ def run_store(
     methods: Collection[str] = (),
     seed: int = 0,
     rate: float = 100.0,
+    *,
+    accept: tuple[str, ...] = (),
     **options: Any,
 ) -> tuple[Judgement, Run]:
     """Run `workload` with a client that has `methods`, by default all."""
@@ -348,4 +351,11 @@ def run_store(
     assert not journal.first_error, journal.first_error
     history = journal.operations
     run = Run(nodes=world.nodes, history=history, trace=[], options=test.options, final_state={})
-    return judge(test.checkers, run, stimuli=test.stimuli, harness_facts=journal.facts), run
+    judgement = judge(
+        test.checkers,
+        run,
+        stimuli=test.stimuli,
+        harness_facts=journal.facts,
+        acceptance=Acceptance(accept),
+    )
+    return judgement, run

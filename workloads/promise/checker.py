@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from operator import attrgetter
@@ -24,6 +25,7 @@ from workloads.promise.parts import Rule
 from workloads.promise.rules import Polling, PromiseMistake, Unmet, Wait, violation
 
 _MODEL: Final = "model"
+_NO_ASSERTS: Final = "Python skips the asserts of all rules; unset PYTHONOPTIMIZE and leave out -O"
 _SHARE_WHILE_RUNNING: Final = 20
 """Clients stand still while an unfinished history is checked, so its model gets less budget."""
 
@@ -53,6 +55,8 @@ class PromiseChecker:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; for each rule, a fact counts what it was evaluated on."""
+        if sys.flags.optimize:
+            return obstructed(self.name, {}, _NO_ASSERTS)
         judge = _Judge(self.definition, run)
         for rule in self.definition.rules:
             if not rule.is_eventual:
@@ -64,7 +68,14 @@ class PromiseChecker:
         facts |= judge.acknowledged()
         if judge.obstacles and not judge.evidence:
             return obstructed(self.name, facts, judge.obstacles[0])
-        return concluded(self.name, facts, judge.evidence, idle=next(judge.gaps(), ""))
+        gap = next(judge.gaps(), "")
+        # A violation may be accepted, and must not earn the other rules a pass then.
+        for found in judge.evidence:
+            if judge.obstacles:
+                found.update(unchecked=judge.obstacles[0], blocks_pass=True)
+            elif gap and not run.is_cut_off:
+                found.update(unchecked=gap)
+        return concluded(self.name, facts, judge.evidence, idle=gap)
 
 
 def definition_in(checkers: Iterable[Checker]) -> Definition | None:

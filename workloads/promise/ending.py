@@ -94,7 +94,9 @@ class Ending:
     def _write(self) -> Generatorish:
         # A write that succeeds must not make a system that answers no read look recovered.
         is_silent = not self._answers_ns and self._load.final_reads()
-        if is_silent or self._is_lost or not self._definition.writes:
+        # A broken rule is no reason to skip the write, because its cause may be accepted.
+        has_given_up = self._is_lost and self._limits.timeouts.is_hopeless
+        if is_silent or has_given_up or not self._definition.writes:
             return None
         if self._answers_ns and not self._writes():
             return None

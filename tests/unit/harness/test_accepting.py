@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.trace import Repaired, Stopped
+from cluster.trace import Repaired, Stopped, WorkLost
 from commands.campaign.search.run_record import RunRecord
 from commands.campaign.search.verdict import Demands, judge_search, summed_facts
 from harness.checkers.acceptance import Acceptance
@@ -90,6 +90,20 @@ def test_a_loss_after_a_kill_fails_beside_accepted_ones(accepted):
         f"{LOST}; after: a kill"
     ]
     assert findings_of(main_cause(result), result) == result.evidence[:1]
+
+
+def test_the_entry_of_an_accepted_loss_is_one_that_the_file_covers():
+    """Otherwise the first night that misses the cause would open it."""
+    after_kill = [f"{LOST}; after: a kill"]
+    run = losing(
+        ("kill", 1), trace=[WorkLost(at_ns=4, node="n1", incarnation=1, files=(), names=())]
+    )
+
+    [sighting] = judged(run, after_kill).sightings
+
+    assert [one.entry for one in judged(run, []).sightings] == [AFTER_POWER]
+    assert sighting.is_accepted
+    assert is_covered(sighting.entry, after_kill)
 
 
 def test_accepted_data_does_not_lead_before_another_cause():

@@ -1,6 +1,7 @@
 """Promises in a user's file, run in virtual time against stores that are right or wrong."""
 
 import json
+from types import SimpleNamespace
 
 import pytest
 from cheating_store import LOAD_S, MS, Data, Store, run_store
@@ -313,3 +314,57 @@ def test_an_episode_waits_for_a_stuck_worker(effects, lasting):
             refusals.see(Operation(time_ns=1, type=kind, f=f, value=value))
 
     assert [*refusals.lasting([], 0)] == lasting
+
+
+def test_no_promise_passes_if_python_skips_asserts(monkeypatch):
+    """Images and CI jobs may set PYTHONOPTIMIZE, under which every rule would hold."""
+    optimizing = SimpleNamespace(flags=SimpleNamespace(optimize=1))
+    monkeypatch.setattr("workloads.promise.checker.sys", optimizing)
+
+    judgement, _ = run_store(Store("honest"), "jobs")
+
+    assert results(judgement).blocks_pass
+    assert "PYTHONOPTIMIZE" in findings(judgement)[0]["what"]
+
+
+def test_lost_jobs_do_not_hide_that_no_further_job_is_taken():
+    """A user who accepts the first cause must still see the second."""
+
+    class Breaks(Store):
+        def answer_at(self, node, now_ns, method, arguments):
+            if now_ns <= LOAD_S * 1e9:
+                return super().answer_at(node, now_ns, method, arguments)
+            if method == "submit":
+                raise Fail("read-only")
+            return []
+
+    judgement, _ = run_store(Breaks("honest"), "jobs")
+
+    assert causes(judgement) == {
+        "jobs: every-acknowledged-job-takes-effect",
+        "writes: takes-writes",
+    }
+
+
+@pytest.mark.parametrize(
+    ("operation", "line", "valid", "blocks_pass"),
+    [
+        ("count", "pass", True, False),
+        ("count", "answer.size", "unknown", True),
+        ("compact", "pass", "unknown", False),
+    ],
+)
+def test_an_accepted_rule_earns_no_pass_for_another(run, operation, line, valid, blocks_pass):
+    """A rule that is defective, or was never evaluated, still makes the run unknown."""
+    rules = f"""
+    compact = operation(weight=1e-9)
+    @always(count)
+    def known(self, count):
+        assert count == 0
+    @always({operation})
+    def other(self, answer):
+        {line}
+"""
+    result = results(run(COUNTER + rules, accept=("notes: known",)))
+
+    assert (result.valid, result.blocks_pass) == (valid, blocks_pass)
