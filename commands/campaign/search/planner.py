@@ -50,7 +50,7 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
     workloads: tuple[str, ...] = ()
     is_long: bool = False
     needs_all_guarantees: bool = False
-    """Whether a pass needs every guarantee of the workload to be exercised, as in a night."""
+    """Whether a pass needs every workload and each guarantee to be exercised, as in a night."""
     said = property(lambda self: self.chosen)  # its old name
 
 
@@ -91,6 +91,13 @@ class Planner:
         self._trials: list[str] = []
         self._had_all_workloads = bool(earlier)
         self._lasting_exits: dict[str, None] = {}
+        self._owed = {*mode.workloads} if mode.needs_all_guarantees else set()
+        """The workloads for which the valid seeds of others do not make up."""
+        self._passed_earlier = {
+            self._turns.workload(one.seed - scenario.seed) or scenario.workload
+            for one in earlier
+            if one.valid is True
+        }
 
     def next_attempt(self, left_s: float = inf) -> Attempt | None:
         """Return the next attempt, whose load may last `left_s`. None means that there is none
@@ -141,6 +148,8 @@ class Planner:
             # Where an exit is a finding itself, the run has not waited in the first place.
             lasting = [one.message for one in found if one.stays_down and not one.is_consequence]
             self._lasting_exits |= dict.fromkeys(lasting)
+        if result.record.is_masked:
+            self._owed.add(scenario.workload)
         if scenario.kind not in (CRASH, FULL_SPEED, QUIET):  # these run only one of the workloads
             self._had_all_workloads = True
         plan = result.plan if has_passed else None
@@ -148,7 +157,8 @@ class Planner:
 
     def untested_workloads(self) -> list[str]:
         """Return the workloads that still need a valid seed before the search may pass."""
-        needed = {*self._turns.suspects}
+        owed = {name for one in self._owed for name in workloads_in(one)}
+        needed = owed.difference(*map(workloads_in, self._passed_earlier)) | self._turns.suspects
         if not self._had_all_workloads:
             needed.update(workloads_in(self._workloads.get(0, self.scenario.workload)))
         return sorted(needed.difference(*map(workloads_in, self.passed)))

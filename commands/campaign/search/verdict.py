@@ -75,7 +75,8 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
     in_vain = kinds_without_effect(facts)
     reasons = []
     if workloads := ", ".join(demands.untested_workloads):
-        reasons.append(f"no seed of {workloads} has ended; search longer (--budget {budget})")
+        how = " without being stopped by an accepted cause" if masked else ""
+        reasons.append(f"no seed of {workloads} has ended{how}; search longer (--budget {budget})")
     elif missing and not struck and in_vain:
         reasons.append(f"no fault had an effect ({', '.join(in_vain)}); choose another --nemesis")
     elif missing and not struck and not facts.get("crash_points_hit"):

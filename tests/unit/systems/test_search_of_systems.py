@@ -18,6 +18,7 @@ from commands.campaign.search.planner import SearchMode
 from commands.campaign.search.run_record import RunRecord
 from commands.cli import main
 from commands.cli.output import cause_lines, print_summary
+from harness.checkers.acceptance import MASKED
 from harness.checkers.run.episode_facts import EpisodeFacts
 from harness.checkers.run.shared_data import DISTURBED
 from harness.errors import RunFailed
@@ -342,6 +343,26 @@ def test_the_short_first_seed_alone_is_no_pass_for_the_workloads_that_it_left_ou
 
     assert (alone.valid, both.valid) == ("unknown", True)
     assert "no seed of register has ended" in alone.evidence[0]["what"]
+
+
+def test_a_night_needs_a_valid_seed_of_each_workload(found) -> None:
+    """Seeds from before an interruption count."""
+    mode = SearchMode(workloads=("set", "jobs"), needs_all_guarantees=True)
+    earlier = SearchState([RunRecord(5, True, "", ALL_FAULTS, 0.0)], 0.0, lambda *_: None)
+
+    assert found(True, mode=mode)[0].valid == "unknown"
+    assert found(True, True, mode=mode)[0].valid is True
+    assert found(True, seeds=2, mode=mode, memory=earlier)[0].valid is True
+
+
+def test_no_workload_makes_up_for_one_that_an_accepted_cause_always_stops(found) -> None:
+    """Its data was never read back."""
+    masked = {"valid": "unknown", "checkers": {MASKED: {"valid": "unknown"}}}
+
+    summary, _ = found(True, masked, mode=SearchMode(workloads=("set", "jobs")))
+
+    assert summary.valid == "unknown"
+    assert "stopped by an accepted cause" in summary.evidence[0]["what"]
 
 
 def test_a_seed_at_full_speed_does_not_make_up_for_them(found) -> None:
