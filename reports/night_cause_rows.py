@@ -152,8 +152,11 @@ def causes_phrase(causes: Sequence[CauseRow], noun: str = "") -> str:
     if noun and states:
         first = counts[states[0]]
         parts[0] = f"{counted(first, noun)} {'is' if first == 1 else 'are'} {states[0]}"
-    if earlier := len(causes) - counts.total():
-        parts.append(f"{earlier} closed earlier")
+    history = [cause.state for cause in causes if cause.is_history]
+    if fixed := history.count("fixed"):
+        parts.append(f"{fixed} fixed earlier")
+    if untested := len(history) - fixed:
+        parts.append(f"{untested} not fixed, but no longer in the plan")
     return ", ".join(parts)
 
 
@@ -208,7 +211,11 @@ def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]
     if step is None:
         return ["Its entry is no longer in the plan."]
     if cause.state == "fixed":
-        return [f"The program has changed. {_clean_runs(cause)}"]
+        sentences = [f"The program has changed. {_clean_runs(cause)}"]
+        if step.accept and any(cause.is_accepted_by(one.accept) for one in step.scenarios):
+            file = Path(step.accept).name
+            sentences.append(f"Remove it from {file}, or no night will fail if it comes back.")
+        return sentences
     sentences = []
     if step.expect == "invalid" and cause.state in FAILING:
         sentences.append("Its entry expects a failure.")

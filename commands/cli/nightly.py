@@ -26,7 +26,7 @@ from typing import Any, Final
 import click
 import msgspec
 
-from commands.campaign.nightly.project import Build, build, commit_of
+from commands.campaign.nightly.project import Build, build, commit_of, inputs_of
 from commands.cli.exit_codes import Exit
 from commands.cli.options import (
     check_store,
@@ -117,7 +117,10 @@ def command(
     restore_reproducers(store, loaded.name)
     now = datetime.now(UTC)
     start_time = now.strftime("%Y%m%dT%H%M%SZ")
-    night = open_night(store, loaded.name, loaded.text, int(now.timestamp()), start_time)
+    inputs = inputs_of(loaded, store)
+    night = open_night(
+        store, loaded.name, loaded.text, int(now.timestamp()), start_time, inputs=inputs
+    )
     with night.writing() as journal, progress("nightly", len(loaded.steps), quiet=quiet) as bar:
         if loaded.build:
             (night.path / "build.txt").write_text(built.output, encoding="utf-8")

@@ -99,7 +99,7 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
         """
         if not self.has_signature(seen.signature):
             return False
-        if not seen.is_accepted or self.state not in FAILING:
+        if not seen.is_accepted or self.state == "fixed":
             return True
         return {*self.example.accept_lines} <= {*seen.accept_lines} or self.is_accepted_by(accept)
 

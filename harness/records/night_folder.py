@@ -139,24 +139,28 @@ def copy_run(run: Path, folder: Path) -> None:
         link_or_copy(file, copy)
 
 
-def open_night(store: Path, name: str, plan: str, now_s: int, start_time: str) -> NightFolder:
+def open_night(
+    store: Path, name: str, plan: str, now_s: int, start_time: str, *, inputs: str = ""
+) -> NightFolder:
     """Return the nightly run of the plan `name` that continues, or a new one.
 
     The newest continues if it has not ended, began less than `GOES_ON_FOR_S` seconds ago, and has
-    the same plan. The folder's copy of the plan has no webhook: folders are published.
+    the same plan and `inputs` (see `Began`). The folder's copy of the plan has no webhook: folders
+    are published.
     """
     kept = _WEBHOOK.sub(r'\1""  # not kept', plan)
     newest = next(iter(nights_of(store, name)), None)
     if newest is not None and newest.plan.read_text(encoding="utf-8") in (plan, kept):
         progress = newest.progress()
-        if not progress.ended and now_s - progress.began_s < GOES_ON_FOR_S:
+        is_same = progress.inputs in ("", inputs)
+        if is_same and not progress.ended and now_s - progress.began_s < GOES_ON_FOR_S:
             return newest
     path = store.absolute() / "nights" / name / start_time
     path.mkdir(parents=True)
     night = NightFolder(path)
     night.plan.write_text(kept, encoding="utf-8")
     # Written last: a start that was killed earlier leaves no journal, and its folder is ignored.
-    write_atomically(night.journal, msgspec.json.encode(Began(now_s)) + b"\n")
+    write_atomically(night.journal, msgspec.json.encode(Began(now_s, inputs)) + b"\n")
     return night
 
 

@@ -88,6 +88,8 @@ class Began(msgspec.Struct, frozen=True, tag="began"):
     """
 
     at_s: int
+    inputs: str = ""
+    """A hash of what the night tests and accepts. Earlier releases stored none."""
 
 
 class Begun(msgspec.Struct, frozen=True, tag="begun"):
@@ -123,16 +125,18 @@ class Progress(msgspec.Struct, frozen=True, kw_only=True):
     attempts: dict[int, int]
     outcomes: dict[int, Outcome]
     ended: bool
+    inputs: str = ""
 
 
 def fold(lines: Iterable[Line]) -> Progress:
     """Return the state that the journal describes."""
-    began_s, ended = 0, False
+    began = Began(0)
+    ended = False
     attempts: dict[int, int] = {}
     outcomes: dict[int, Outcome] = {}
     for line in lines:
         if isinstance(line, Began):
-            began_s = line.at_s
+            began = line
         elif isinstance(line, Begun):
             attempts[line.number] = attempts.get(line.number, 0) + 1
         elif isinstance(line, Stopped):
@@ -141,7 +145,9 @@ def fold(lines: Iterable[Line]) -> Progress:
             outcomes[line.number] = line.outcome
         else:
             ended = True
-    return Progress(began_s=began_s, attempts=attempts, outcomes=outcomes, ended=ended)
+    return Progress(
+        began_s=began.at_s, attempts=attempts, outcomes=outcomes, ended=ended, inputs=began.inputs
+    )
 
 
 def given_up(attempts: int) -> Outcome | None:

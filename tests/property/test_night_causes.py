@@ -7,6 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from commands.campaign.nightly.observer import causes_in
+from commands.campaign.search.run_record import RunRecord
+from harness.checkers.acceptance import Sighting
 from harness.records.confidence import clean_runs_needed
 from harness.records.night_causes import Memory, after_night
 from harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
@@ -183,3 +186,26 @@ def test_a_night_is_green_only_if_the_cause_is_accepted_or_shown_to_be_fixed(nig
             assert len(clean_seeds) >= clean_runs_needed(cause.search.hits, cause.search.runs)
         else:
             assert memory.fails_night(cause) is not bool(night["accept"])
+
+
+def test_a_cause_is_open_again_when_one_of_its_lines_is_removed():
+    """A sighting that the remaining line accepts must not turn the night green."""
+    both = (AFTER_POWER, f"{LOST}; after: a kill")
+    nights = [
+        replace(
+            searched(day, "a", clean=9, accept=lines),
+            seen=(replace(SEEN, is_accepted=True, accept_lines=lines),),
+        )
+        for day, lines in enumerate([both, both[:1]])
+    ]
+
+    assert states(*nights) == "accepted open"
+
+
+def test_the_weakness_of_a_dependency_stays_accepted_in_a_night_that_misses_it():
+    """No file has a line for it."""
+    weakness = Sighting("errors: torn", "errors: torn", is_accepted=True, of_dependency=True)
+    seen = causes_in(RunRecord(1, True, "", {}, 0.0, sightings=(weakness,)))
+    first = replace(searched(0, "a", clean=9), seen=tuple(seen))
+
+    assert states(first, searched(1, "a", clean=9)) == "accepted accepted"

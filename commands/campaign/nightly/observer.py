@@ -27,12 +27,14 @@ from harness.store import RunFolder, write_atomically
 
 
 def causes_in(record: RunRecord) -> list[SeenCause]:
-    """Return every cause of a run, accepted or not."""
+    """Return every cause of a run, accepted or not. A weakness of a dependency needs no line."""
     if record.state == TRIAL:
         return []
     return [
         SeenCause(
-            signature=named_cause(one.cause), is_accepted=one.is_accepted, accept_lines=(one.entry,)
+            signature=named_cause(one.cause),
+            is_accepted=one.is_accepted,
+            accept_lines=() if one.of_dependency else (one.entry,),
         )
         for one in record.sightings
     ]

@@ -1,4 +1,4 @@
-"""The commit and the build of the project that a night tests."""
+"""The commit, the files and the build of the project that a night tests."""
 
 from __future__ import annotations
 
@@ -10,8 +10,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from harness.records.night_evidence import Commit
-from harness.records.night_plan import Step
+from commands.campaign.project.keeping import Used, project_of
+from harness.records.night_evidence import Commit, digest
+from harness.records.night_plan import NightPlan, Step
 
 BUILD_MAX_S: Final = 2 * 3600
 _LINES_SHOWN: Final = 15
@@ -22,6 +23,22 @@ class Build(NamedTuple):
 
     output: str = ""
     failure: str = ""
+
+
+def inputs_of(plan: NightPlan, store: Path) -> str:
+    """Return a hash of the commits, files and accepted causes of a night, as known before any run.
+
+    If one of them changes, the finished runs of an interrupted night no longer count.
+    """
+    inputs: list[object] = []
+    for step in plan.steps:
+        inputs += [step.commit.id, step.accepts_all]
+        for scenario in step.scenarios:
+            if project := project_of(scenario, Used(), store.absolute()):
+                inputs.append(project.files)
+            if not step.accepts_all:  # otherwise the night itself adds to the file
+                inputs.append(scenario.accept)
+    return digest(inputs)
 
 
 def commit_of(step: Step) -> Commit:

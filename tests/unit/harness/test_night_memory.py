@@ -11,6 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from commands.campaign.nightly.project import inputs_of
 from commands.campaign.nightly.pruning import prune
 from commands.campaign.nightly.reproducers import for_today
 from commands.cli import main
@@ -83,6 +84,38 @@ def test_either_the_memory_or_the_nights_may_be_deleted(tmp_path, folder):
     begin_night(tmp_path, 3)
     save_memory(tmp_path, "plan", has_ended=False)
     assert [cause.state for cause in read_memory(tmp_path, "plan").causes] == ["open"]
+
+
+@pytest.mark.parametrize(
+    ("change", "goes_on"),
+    [
+        ({}, True),
+        ({"server": "edited"}, False),
+        ({"commit": Commit("another")}, False),
+        ({"accept": ["errors: torn"]}, False),
+        ({"accepts_all": True}, False),
+    ],
+)
+def test_a_night_is_continued_only_for_what_it_has_tested(tmp_path, change, goes_on):
+    """Its finished entries would otherwise pass for a program that they have never run."""
+    (tmp_path / "db.py").write_text('COMMAND = ["python3", "server.py"]')
+
+    def opened(time, server="first", accept=(), **fields):
+        (tmp_path / "server.py").write_text(server)
+        scenario = Scenario(workload="set", system=str(tmp_path / "db.py"), accept=[*accept])
+        entry = msgspec.structs.replace(step("db"), scenarios=(scenario,), **fields)
+        inputs = inputs_of(NightPlan(name="plan", text="", steps=(entry,)), tmp_path / "store")
+        return open_night(tmp_path / "store", "plan", "", 100, time, inputs=inputs).path
+
+    assert (opened("1") == opened("2", **change)) is goes_on
+
+
+def test_the_open_cause_of_a_renamed_entry_is_not_called_closed(tmp_path):
+    """It fails no night, but the summary says that it was never fixed."""
+    night = whole_night(tmp_path, 1, TORN)
+    write_pages(NightPlan(name="plan", text="", steps=(step("renamed"),)), night)
+
+    assert "1 not fixed, but no longer in the plan" in night.summary.read_text()
 
 
 def test_a_damaged_memory_is_refused(tmp_path):
@@ -183,9 +216,12 @@ def test_a_cause_of_the_reference_cluster_is_accepted_fixed_and_back(tmp_path):
         code, results = nightly(tmp_path, head, entry, *options)
         [cause] = results["causes"]
         found.append((code == 1, cause["state"]))
-        assert (cause["signature"] in (tmp_path / "known.txt").read_text()) is bool(options)
+        is_listed = cause["signature"] in (tmp_path / "known.txt").read_text()
+        assert is_listed is (cause["state"] != "back")
         assert Path(results["night"], "runs", cause["report"]).exists()
-        (tmp_path / "known.txt").write_text("")
+        if cause["state"] == "fixed":
+            assert "Remove it from known.txt" in cause["status"]
+            (tmp_path / "known.txt").write_text("")
 
     assert found == [(False, "accepted"), (False, "fixed"), (True, "back")]
 
