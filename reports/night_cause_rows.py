@@ -41,7 +41,7 @@ from harness.records.night_folder import NightFolder
 from harness.records.night_memory import read_memory
 from harness.records.night_plan import NightPlan, Step
 from harness.records.night_sightings import finding_with, shrunk_for
-from harness.records.project import has_project
+from harness.records.project import read_project
 from harness.records.shrunk import TEST_FILE
 from harness.store import RunFolder
 from reports.findings import Line
@@ -219,6 +219,8 @@ def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]
     sentences = []
     if step.expect == "invalid" and cause.state in FAILING:
         sentences.append("Its entry expects a failure.")
+    if cause.state == "new" and cause.first_seen.night != cause.last_seen.night:
+        sentences.append("It was accepted, but has now shown in a way that no line covers.")
     if not is_seen and cause.has_changed:
         sentences.append(f"It was not seen tonight, but is not yet fixed. {_clean_runs(cause)}")
     elif not is_seen:
@@ -299,11 +301,13 @@ def _commands(cause: KnownCause, run: RunFolder, build: str, *, is_shrunk: bool)
         cause.state in FAILING
         and cause.last_seen.commit.id
         and results.system
-        and has_project(run.path)
+        and (project := read_project(run.path))
     ):
         good, bad = cause.good_commit[:12] or "REV", cause.last_seen.commit.id[:12]
         between = ["--good", good, "--bad", bad]
-        commands["bisect"] = ["bisect", *which, *between, "--build", build or "COMMAND"]
+        commands["bisect"] = ["bisect", *which, *between]
+        if build or project.executable:  # scripts alone need no build
+            commands["bisect"] += ["--build", build or "COMMAND"]
     return {name: shlex.join([REPRISE, *words]) for name, words in commands.items()}
 
 

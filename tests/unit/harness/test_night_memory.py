@@ -118,6 +118,13 @@ def test_the_open_cause_of_a_renamed_entry_is_not_called_closed(tmp_path):
     assert "1 not fixed, but no longer in the plan" in night.summary.read_text()
 
 
+def test_the_summary_says_why_an_accepted_cause_is_new(tmp_path):
+    """Its first sighting is in an earlier night."""
+    whole_night(tmp_path, 1, msgspec.structs.replace(TORN, is_accepted=True))
+
+    assert "It was accepted, but" in whole_night(tmp_path, 2, TORN).summary.read_text()
+
+
 def test_a_damaged_memory_is_refused(tmp_path):
     """Going on without it could turn a night green."""
     whole_night(tmp_path, 1, TORN)
