@@ -86,7 +86,8 @@ def has_right_login(container: Container, protocol: str) -> bool:
     given = container.environment
     accounts = [(given.get(user, user), given[word]) for user, word in ACCOUNTS if word in given]
     login = login_of(container, protocol)
-    return not accounts or (login.get("user"), login.get("password")) in accounts
+    usual_user = "postgres" if protocol == "postgresql" else "root"
+    return not accounts or (login.get("user", usual_user), login.get("password")) in accounts
 
 
 def mistakes(text: str, plan: Keys, file: Path) -> Iterator[str]:

@@ -110,6 +110,7 @@ def _exporting(container: str) -> Iterator[subprocess.Popen[bytes]]:
             yield export
         finally:
             limit.cancel()
+            limit.join()
             export.kill()
 
 

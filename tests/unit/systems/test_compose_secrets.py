@@ -142,6 +142,20 @@ def test_an_override_is_kept_unless_it_adds_a_password(project, tmp_path, variab
     assert Surroundings(Path(copy.system)).project == "mine"
 
 
+def test_the_files_that_dot_env_lists_are_found_again_without_it(project, tmp_path):
+    """They take the place of the override. A run of an earlier release has read only one file."""
+    write(project, {".env": "COMPOSE_FILE=compose.yaml:ci/more.yml\nSIZE=3"})
+    write(project, {"ci/more.yml": "x-size: $SIZE", "compose.override.yml": ""})
+    assert len(Surroundings(project / "compose.yaml", as_up=False).merged) == 1
+    run = stored(project)
+    project.rename(tmp_path / "gone")
+
+    around = Surroundings(Path(choose_copy(run).system))
+
+    assert [one.name for one in around.merged if one.exists()] == ["compose.yaml", "more.yml"]
+    assert os.environ["SIZE"] == "3"
+
+
 def test_a_mounted_password_file_is_not_kept(project):
     """It need not be declared as a secret."""
     variable = "    environment: {DB_PASSWORD_FILE: /conf/db}\n    volumes:"
