@@ -70,6 +70,7 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
     assert parts - packed == {
         "masking",
         "command_name.py",
+        "long_waits.py",
         "effects.py",
         "image",
         "log_record.py",
