@@ -133,7 +133,8 @@ def test_a_signal_to_a_process_that_has_just_ended_is_no_failure(monkeypatch, ke
         def __init__(self, pid):
             self.attrs = {"State": {"Pid": pid}}
 
-        def wait(self):
+        def wait(self, timeout):
+            assert timeout > 0
             return {"StatusCode": 78}
 
     process = subprocess.Popen(["sleep", "60"])
