@@ -31,6 +31,10 @@ FAILING: Final = ("new", "back", "open")
 
 Mark = Literal["seen", "accepted", "not seen", "fixed"]
 MARKS_KEPT: Final = 30
+_HITS_OF_A_SHORTER_SEARCH: Final = 5
+"""With fewer, its rate does not replace that of longer ones: one lucky seed would make a rare cause
+look frequent, and a few clean runs would then fix it.
+"""
 
 
 class Moment(msgspec.Struct, frozen=True):
@@ -310,7 +314,8 @@ def _counted(cause: KnownCause, observation: Observation, hits: int) -> KnownCau
     if tried := _runs_of_reproducer(cause, observation):
         reproducer = _added(reproducer, tried, has_changed=cause.has_changed)
     if own := observation.search:
-        if hits and (own.source != search.source or own.budget_s < search.budget_s):
+        has_own_rate = own.budget_s < search.budget_s and hits >= _HITS_OF_A_SHORTER_SEARCH
+        if has_own_rate or (hits and own.source != search.source):
             search = Sample()
         # Earlier releases did not store the settings of a search, so their source is empty.
         is_comparable = search.source in ("", own.source) and own.budget_s >= search.budget_s

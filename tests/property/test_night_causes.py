@@ -72,6 +72,14 @@ def test_clean_runs_add_up_over_nights_and_commits():
     assert [*memories(FOUND, almost, enough, *again)][-1].causes[0].good_commit == "c"
 
 
+def test_one_lucky_seed_of_a_short_night_does_not_replace_the_rate():
+    """With a rate of 1 in 1, five clean runs would fix a rare cause."""
+    rare = searched(0, "a", hits=2, clean=98)
+    lucky = searched(1, "a", hits=1, budget_s=1)
+
+    assert states(rare, lucky, searched(2, "b", clean=20)) == "new open open"
+
+
 @pytest.mark.parametrize(
     "night",
     [
