@@ -20,6 +20,7 @@ from cluster.worlds.lockstep.call_log import first_different_call
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import SUPERVISOR
 from cluster.worlds.lockstep.world import SimulatedWorld
+from cluster.worlds.system.node import Incarnation
 from cluster.worlds.world import LinkFault, Moment
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
@@ -362,6 +363,7 @@ async def struck_at_second_send(hosts, then):
     await asyncio.sleep(1)
     await start(n1, python(SENDER, "abc"))
     world._slots["n1"].running = True
+    world._slots["n1"].incarnations.append(Incarnation(1, 0))
     struck = await world.strike_at(NODES, Moment("send", then, 2, 3 * 10**9), 10**9)
     if await n1.wait(0.001) is not None:
         await start(n1, python(SENDER, "xy"))

@@ -31,6 +31,8 @@ def test_the_system_that_runs_decides(tmp_path: Path, keys: str, system: str, no
 
     request = request_from(run.command.make_context("run", words).params)
     [typed] = scenarios_from(request, workload=None, worlds=())
-    [entry] = nightly._load(tmp_path / "plan", f'{plan}scenario.system = "{system}"').steps
+    plan += f'scenario.system = "{system}"'
+    loaded, _ = nightly._build_and_load(tmp_path / "plan", plan, tmp_path, {}, quiet=True)
+    [entry] = loaded.steps
 
     assert (typed.nodes, entry.scenarios[0].nodes) == (nodes, nodes)
