@@ -20,6 +20,7 @@ from datetime import UTC, datetime
 from functools import partial
 from importlib.util import find_spec
 from itertools import zip_longest
+from multiprocessing import resource_tracker
 from pathlib import Path
 from typing import Any, Final
 
@@ -302,8 +303,8 @@ def _run_reproducers(
 
 def _succeeds_in_process(call: Callable[[], None], limit_s: float) -> bool:
     process = multiprocessing.get_context("spawn").Process(target=call)
-    process.start()
     try:
+        _start(process)
         process.join(limit_s)
     finally:
         _stop(process)
@@ -350,9 +351,9 @@ def _run_entry(
     with closing(ProcessNote()) as note:
         named = {"files": registered_files(), "note": note.path, "began_s": time.time() - spent_s}
         process = context.Process(target=run_entry, args=arguments, kwargs=named)
-        process.start()
         cleanup_s = ENDING_GRACE_S
         try:
+            _start(process)
             process.join(limit_s)
             late, times = process.exitcode is None, note.times()
             cleanup_s = min(cleanup_s, CLEANUP_SHARE * slack_of(step.budget_s))
@@ -380,14 +381,24 @@ def _run_entry(
     return Outcome(state="failed", wall_s=wall_s, runs=runs, words=words)
 
 
+def _start(process: Any) -> None:
+    """Start the process with Ctrl-C held back, or one during its imports prints a traceback."""
+    resource_tracker.ensure_running()  # its first start would unblock the signal
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+    try:
+        process.start()
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
 def _stop(process: Any, cleanup_s: float = ENDING_GRACE_S) -> None:
     """Interrupt the process if it still runs, then kill it. Ctrl-C does not reach it: it leads its
     own session.
     """
-    if process.exitcode is None:
+    if process.is_alive():
         os.kill(process.pid, signal.SIGINT)
         process.join(cleanup_s)
-    if process.exitcode is None:
+    if process.is_alive():
         process.kill()
         process.join()
 

@@ -209,6 +209,7 @@ def _lead_session(log: Path) -> None:
     file = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
     os.dup2(file, sys.stdout.fileno())
     os.dup2(file, sys.stderr.fileno())
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])  # the night has held it back
 
 
 def _again_as_root(call: Callable[[], None]) -> None:
