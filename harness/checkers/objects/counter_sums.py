@@ -6,7 +6,10 @@ although the read is within the bounds. Sets of sums are the bits of an integer:
 searched for, and the time hardly depends on how many outcomes are unknown.
 """
 
+from bisect import bisect_left
 from collections.abc import Sequence
+from itertools import accumulate
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -17,6 +20,13 @@ from harness.history.paired import Paired, paired, shown
 
 _MANY = 300
 """So many unknown increments are taken to add up to anything but less than the smallest."""
+
+
+class _WrongRead(NamedTuple):
+    what: str
+    before: Paired
+    read: Paired
+    is_low: bool
 
 
 class CounterSums(CounterBounds):
@@ -37,22 +47,25 @@ class CounterSums(CounterBounds):
         wrong = verdict and (_going_back(reads) or _no_sum(adds, reads))
         if not wrong:
             return verdict
-        what, *involved = wrong
-        evidence = [finding(self.name, "sums", what, **shown(*involved))]
+        found = finding(self.name, "sums", wrong.what, **shown(wrong.before, wrong.read))
+        # Whether a bug breaks the bounds or only the sums depends on how many outcomes are unknown.
+        message = "too low" if wrong.is_low else "too high"
+        evidence = [{**found, "signed_as": "bounds", "message": message}]
         return Verdict(valid=False, facts=verdict.facts, evidence=evidence)
 
 
-def _going_back(reads: Sequence[Paired]) -> tuple[str, Paired, Paired] | None:
+def _going_back(reads: Sequence[Paired]) -> _WrongRead | None:
     """Return a read that began after another had returned more; `reads` are ordered by value."""
     latest = reads[0]
     for read in reads:
         if read.returned < latest.called:
-            return f"the counter went back from {read.result:,} to {latest.result:,}", read, latest
+            what = f"the counter went back from {read.result:,} to {latest.result:,}"
+            return _WrongRead(what, read, latest, is_low=True)
         latest = max(latest, read, key=lambda read: read.called)
     return None
 
 
-def _no_sum(adds: Sequence[Paired], reads: Sequence[Paired]) -> tuple[str, Paired, Paired] | None:
+def _no_sum(adds: Sequence[Paired], reads: Sequence[Paired]) -> _WrongRead | None:
     """Return the first read that is no sum, and the one before; `reads` are ordered by value."""
     waiting, before = list(reversed(adds)), reads[0]
     running: list[Paired] = []
@@ -62,7 +75,7 @@ def _no_sum(adds: Sequence[Paired], reads: Sequence[Paired]) -> tuple[str, Paire
     """What unknown increments may have added: so far, counted from `least`; and in
     any combination.
     """
-    for read in reads:
+    for position, read in enumerate(reads):
         while waiting and waiting[-1].called < read.returned:
             add = waiting.pop()
             if add.ok:
@@ -80,10 +93,19 @@ def _no_sum(adds: Sequence[Paired], reads: Sequence[Paired]) -> tuple[str, Paire
         parts = _sums(parts, unknown, room) & left & any_part >> least
         if not parts:
             what = f"the counter was read as {read.result:,}, which no increments add up to"
-            return f"{what}: one counts twice or is lost", before, read
+            # A running increment can cover a loss in this read, but not in all later ones.
+            is_low = _least_surplus(adds, reads[position:]) < least
+            return _WrongRead(f"{what}: one counts twice or is lost", before, read, is_low)
         lowest = (parts & -parts).bit_length() - 1
         parts, least, before = parts >> lowest, least + lowest, read
     return None
+
+
+def _least_surplus(adds: Sequence[Paired], reads: Sequence[Paired]) -> int:
+    """Return the least that any of `reads` has beyond what was acknowledged before it."""
+    acknowledged = sorted((add.returned, add.argument) for add in adds if add.ok)
+    totals = [0, *accumulate(amount for _, amount in acknowledged)]
+    return int(min(one.result - totals[bisect_left(acknowledged, (one.called,))] for one in reads))
 
 
 def _sums(starts: int, amounts: Sequence[int], most: int) -> int:

@@ -18,6 +18,7 @@ from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.node_agreement import NodeAgreement, differences
+from harness.checkers.signature import cause_in
 from harness.history.operation import NEMESIS, Operation
 from harness.verdict import judge
 from workloads.system_promises import with_newest_rules
@@ -67,7 +68,7 @@ def test_revisions_are_unique_and_rise_in_real_time(
 
 
 def counter_run(
-    seed: int, *, repeats_at: int = -1, unknown: float = 0.03, ones: bool = False
+    seed: int, *, wrong_at: int = -1, times: int = 2, unknown: float = 0.03, ones: bool = False
 ) -> Run:
     """Five clients of a counter. Half of the unknown increments count, some of them much later."""
     draw, events, total = random.Random(seed), [], 0
@@ -92,8 +93,8 @@ def counter_run(
             late += [one.value] * draw.randrange(2)
             pending[thread] = one.completed("info")
         else:
-            twice, repeats_at = (True, -1) if 0 <= repeats_at <= number else (False, repeats_at)
-            total += 1 if ones else one.value * (1 + twice)
+            counts, wrong_at = (times, -1) if 0 <= wrong_at <= number else (1, wrong_at)
+            total += 1 if ones else one.value * counts
             pending[thread] = one.completed("ok")
     return run_of(events)
 
@@ -108,10 +109,19 @@ def test_a_correct_counter_passes_however_many_outcomes_are_unknown(unknown: flo
 @pytest.mark.slow
 def test_an_increment_that_counts_twice_does_not_hide_behind_unknown_ones() -> None:
     """The bounds alone see none of these."""
-    runs = [counter_run(seed, repeats_at=700, unknown=0.15) for seed in range(10)]
+    runs = [counter_run(seed, wrong_at=700, unknown=0.15) for seed in range(10)]
     hidden = [run for run in runs if CounterBounds().check(run)]
     assert len(hidden) >= 5
     assert [CounterSums().check(run).valid for run in hidden] == [False] * len(hidden)
+
+
+@pytest.mark.parametrize(("times", "message"), [(0, "too low"), (2, "too high")])
+def test_a_wrong_sum_has_the_cause_of_a_broken_bound(times: int, message: str) -> None:
+    """Otherwise a night calls a known bug new when more outcomes happen to be unknown."""
+    runs = [counter_run(seed, wrong_at=700, times=times, unknown=seed / 200) for seed in range(10)]
+    found = [CounterSums().check(run).evidence[0] for run in runs]
+    assert {one["invariant"] for one in found} == {"bounds", "sums"}
+    assert {cause_in(one).words for one in found} == {f"counter: bounds ({message})"}
 
 
 def test_a_counter_that_goes_back_is_found() -> None:
