@@ -12,7 +12,7 @@ from reports.wording import counted
 _WHY: Final = {
     "trial": "{outcome} in a trial of {what}",
     "replaced": "unknown ({cause}), and tried again",
-    "late": "{outcome}, but ahead of the seed at which the search stopped",
+    "late": "{outcome}, but the search had stopped at an earlier seed",
     "not started": "not started: {what}",
     "error": "ended by an error: {what}",
     "cut off": "cut off, with no violation until then",
@@ -32,13 +32,13 @@ _FIRST_PLURAL: Final = re.compile(r"(?<=ss|sh|ch)es\b|s\b")
 
 
 def runs_phrase(runs: Mapping[str, int]) -> str:
-    """Return ``7 runs begun: 5 valid, 2 cut off``."""
+    """Return ``7 runs in all: 5 valid, 2 cut off``."""
     outcomes = [
         f"{count:,} {outcome.replace('_', ' ')}"
         for outcome, count in runs.items()
         if count and outcome != "begun"
     ]
-    return f"{counted(runs['begun'], 'run')} begun: {', '.join(outcomes)}"
+    return f"{counted(runs['begun'], 'run')} in all: {', '.join(outcomes)}"
 
 
 def group_phrase(group: Mapping[str, Any]) -> str:

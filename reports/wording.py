@@ -126,7 +126,7 @@ def start_phrase(started: str) -> str:
     if match is None:
         return started
     year, month, day, hour, minute, second, again = match.groups()
-    number = f", number {again[1:]} with this time" if again else ""
+    number = f" ({again[1:]})" if again else ""
     return f"{year}-{month}-{day} {hour}:{minute}:{second} UTC{number}"
 
 

@@ -190,8 +190,8 @@ def account_lines(summary: Summary) -> list[str]:
     """Return what became of all runs of a search, if it had more runs than seeds."""
     if not summary.set_aside:
         return []
-    beside = f"; beside the {counted(summary.seeds, 'seed')}:"
-    lines = _wrapped("  runs:      ", runs_phrase(summary.runs) + beside)
+    heading = f"{runs_phrase(summary.runs)}. These do not count as seeds:"
+    lines = _wrapped("  runs:      ", heading)
     for group in summary.set_aside:
         lines += _wrapped(f"  {group['runs']:>8,}   ", group_phrase(group))
         if group["run"]:
