@@ -2,7 +2,7 @@
 
     reprise run register --system ./new_name.py
 
-Everything that a system can say: docs/systems.md
+The reference is in docs/systems.md and docs/clients.md.
 """
 
 import json
