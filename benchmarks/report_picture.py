@@ -1,12 +1,17 @@
-"""Make docs/report.png, verdict and timeline from the report of the README's failing run. It needs
-Chromium.
+"""Make the pictures of the manual. It needs Chromium, and for the night also git and cc.
 
-python benchmarks/report_picture.py
+    python benchmarks/report_picture.py [report | night]
+
+docs/report.png has the verdict and the timeline of the README's failing run. docs/night.png has the
+list of causes after four short nights of a small server, whose planted bugs come and go. What the
+nights find depends on their seeds and on the load of the machine, so look at the result.
 """
 
 from __future__ import annotations
 
+import argparse
 import shutil
+import subprocess
 import sys
 import tempfile
 from pathlib import Path
@@ -21,6 +26,7 @@ from browser import Browser  # noqa: E402
 from commands.cli import main  # noqa: E402
 
 WIDTH = 1200
+NIGHT_WIDTH = 1000
 EDGES = """[
     document.getElementById('word').closest('section').firstElementChild,
     document.querySelector('canvas[aria-label="Faults"]').closest('section'),
@@ -28,14 +34,76 @@ EDGES = """[
 ].map(one => one.getBoundingClientRect()).map(box => [box.top, box.bottom].map(Math.round))"""
 
 
-def make_picture(folder: Path) -> None:
-    """Run the example in `folder`, and save its page with few colours, which keeps the
-    file small.
-    """
+PROGRAM = ("tally.c", "tally.py", "cut_log.py")
+PLAN = """
+name = "tally"
+build = "mkdir -p build && cc -O1 -o build/tally tally.c"
+accept = "known.txt"
+shrink = "15s"
+
+[[entries]]
+name = "counter under all faults"
+search = "counter"
+worlds = ["sim"]
+budget = "40s"
+scenario = { system = "./tally.py" }
+"""
+ACCEPTED = "errors: no-unexpected-failure (cannot start: torn record at byte N of the log)"
+COMMITS = {
+    "Add a log": ["TORN"],
+    "Answer sooner": ["TORN", "NOSYNC"],
+    "Tidy up": ["TORN", "NOSYNC"],
+    "Sync before answering, and simplify the recovery": ["TORN", "TWICE"],
+}
+"""The subject of each night's commit -> the bugs of tally.c that it has."""
+
+
+def open_browser() -> Browser:
+    """Start Chromium."""
+    return Browser(shutil.which("chromium") or sys.exit("install chromium"))
+
+
+def save(picture: Image.Image, name: str) -> None:
+    """Save a picture in docs. Few colours keep the file small."""
+    few_colours = picture.quantize(256, Image.Quantize.MAXCOVERAGE, kmeans=5)
+    few_colours.save(ROOT / "docs" / name, optimize=True)
+
+
+def run_nights(folder: Path) -> Path:
+    """Make each commit in `folder` and run a night of it. Return the page of the last night."""
+    for name in PROGRAM:
+        shutil.copy(ROOT / "tests" / "support" / "programs" / name, folder)
+    (folder / "night.toml").write_text(PLAN)
+    (folder / "known.txt").write_text(f"{ACCEPTED}  # the operator cuts the log\n")
+    git = ["git", "-c", "user.name=team", "-c", "user.email=team@localhost"]
+    reprise = [sys.executable, "-P", str(ROOT / "commands" / "cli" / "__main__.py")]
+    for subject, bugs in COMMITS.items():
+        lines = [f"/* {subject} */\n", *(f"#define {bug}\n" for bug in bugs)]
+        (folder / "bugs.h").write_text("".join(lines))
+        for words in (["init"], ["add", "bugs.h", *PROGRAM], ["commit", "-m", subject]):
+            subprocess.run([*git, *words], cwd=folder, check=True, capture_output=True)
+        night = subprocess.run(
+            [*reprise, "nightly", "night.toml", "--quiet"], cwd=folder, check=False
+        )
+        if night.returncode not in (0, 1):
+            sys.exit(f"the night of {subject!r} ended with exit code {night.returncode}")
+    return max(folder.glob("store/nights/*/*/index.html"))
+
+
+def picture_of_night(folder: Path) -> None:
+    """Run the nights in `folder`, and save the top of the last one's page."""
+    index = run_nights(folder)
+    with open_browser() as browser:
+        browser.page(index, width=NIGHT_WIDTH).screenshot(folder / "page.png", ".verdict.night")
+    save(Image.open(folder / "page.png").convert("RGB"), "night.png")
+
+
+def picture_of_report(folder: Path) -> None:
+    """Run the README's example in `folder`, and save parts of its page."""
     main(["run", "registry", "--compat", "original", "--seed", "1", "--store", str(folder)])
     # Outside the store, the page does not put the temporary folder into its commands.
     report = Path(shutil.copy(folder / "latest" / "report.html", folder))
-    with Browser(shutil.which("chromium") or sys.exit("install chromium")) as browser:
+    with open_browser() as browser:
         page = browser.page(report, width=WIDTH)
         page.evaluate("REPRISE.view.focus(JSON.parse(data.textContent).findings[0].at_us)")
         page.settle()
@@ -45,10 +113,14 @@ def make_picture(folder: Path) -> None:
     head = whole.crop((0, verdict[0] - 16, WIDTH, verdict[1]))
     picture = whole.crop((0, run[0] - 16 - head.height, WIDTH, replicas[1] + 8))
     picture.paste(head)
-    few_colours = picture.quantize(256, Image.Quantize.MAXCOVERAGE, kmeans=5)
-    few_colours.save(ROOT / "docs" / "report.png", optimize=True)
+    save(picture, "report.png")
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as temporary:
-        make_picture(Path(temporary))
+    pictures = {"report": picture_of_report, "night": picture_of_night}
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("only", nargs="?", choices=pictures, help="make only this picture")
+    only = parser.parse_args().only
+    for make in [pictures[only]] if only else pictures.values():
+        with tempfile.TemporaryDirectory() as temporary:
+            make(Path(temporary))
