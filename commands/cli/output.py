@@ -22,7 +22,7 @@ from harness.checkers.finding import Finding
 from harness.checkers.finding_order import alike, is_cause
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.invariant_names import named_cause
-from harness.checkers.raft.unexpected_exits import EXITS_EXCUSED
+from harness.checkers.raft.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
 from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS
 from harness.checkers.run.crash_facts import in_vain
 from harness.checkers.run.rejoin import REPAIRS
@@ -145,6 +145,8 @@ def _accepted_lines(summary: Summary) -> list[str]:
         lines.append(f"  repaired:  {counted(repairs, 'refusal')} to start")
     if exits := summary.facts.get(EXITS_EXCUSED):
         lines.append(f"  allowed:   {counted(exits, 'exit')} while a dependency was away")
+    for message, count in sorted(summary.facts.get(EXCUSED_MESSAGES, {}).items()):
+        lines += _wrapped(f"    {count:,} of ", message)
     return lines
 
 

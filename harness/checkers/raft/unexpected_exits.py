@@ -7,8 +7,10 @@ incarnation in which it happened, and every later one that starts while the disk
 Halts are checked in `registry.checker`.
 """
 
+from collections import Counter
 from typing import Any
 
+from cluster.node_names import service_of
 from cluster.trace import Fault, HitPoint, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import LastCrash, capped, finding
@@ -24,6 +26,8 @@ from harness.checkers.traits import Traits
 
 EXITS_EXCUSED = "exits_during_outages"
 """The fact that counts the exits of nodes while another that they need was away."""
+EXCUSED_MESSAGES = "messages_of_allowed_exits"
+"""The same by service and message. Only a reader can tell whether the outage was the reason."""
 
 _CORRUPT_ROW = "RegistryValueMalformed"
 _INJECTED = "(injected: "
@@ -50,7 +54,7 @@ class UnexpectedExits:
         """Node -> whether a row of its store was corrupted on purpose, and not repaired yet."""
         crashes = LastCrash()
         excused = excused_exits(rare_events(run.trace))
-        facts = {"errors_forced": 0, "errors_unforced": 0}
+        facts: dict[str, Any] = {"errors_forced": 0, "errors_unforced": 0}
         evidence: list[dict[str, Any]] = []
         for event in rare_events(run.trace):
             node = event.node
@@ -83,4 +87,15 @@ class UnexpectedExits:
             crashes.observe(event)
         if excused:
             facts[EXITS_EXCUSED] = len(excused)
+            facts[EXCUSED_MESSAGES] = _by_message(excused, run)
         return Verdict(valid=not evidence, facts=facts, evidence=capped(evidence))
+
+
+def _by_message(exits: set[tuple[str, int]], run: Run) -> dict[str, int]:
+    return dict(
+        Counter(
+            f"{service_of(one.node)}: {message_of(one, run.nodes)}"
+            for one in rare_events(run.trace)
+            if isinstance(one, Stopped) and (one.node, one.incarnation) in exits
+        )
+    )
