@@ -75,7 +75,7 @@ from workloads.old_tokens import LastOldToken
 from workloads.operation_mix import NumbersUsed
 from workloads.promise.checker import LastWriteChecker, PromiseChecker, definition_in
 from workloads.promise.definition import Definition
-from workloads.promise.ending import Ending, patience_ns
+from workloads.promise.ending import Ending, patience_ns, watch_ns
 from workloads.promise.load import Load
 from workloads.stuck_keys import KeyWrites, LastWrite
 from workloads.system_client import Carry, Clients, NodeCaller, SystemClient
@@ -420,7 +420,8 @@ def _as_promise(
         *([ReadBack(limits.recovery_ns)] if definition.reads else []),
         LastWriteChecker(may_refuse=not issubclass(definition.kind, jobs.AtLeastOnce)),
     )
-    final = Ending(load, threads, limits, lingers=definition.kind is not jobs.AtLeastOnce)
+    linger_ns = 0 if definition.kind is jobs.AtLeastOnce else watch_ns(definition, limits)
+    final = Ending(load, threads, limits, linger_ns)
     workload = replace(
         workload, generator=load.generator(), final_generator=final.generator(), checkers=checkers
     )

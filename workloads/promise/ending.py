@@ -5,7 +5,7 @@
 3. With eventual rules or a ``settle_s``, step 1 is repeated: only new work shows a dead worker.
 
 A job whose worker crashed may run a second time when its lease ends, long after all jobs are done.
-So where a rule could see that, step 3 waits until ``settle_s`` is over.
+So where a rule could see that, step 3 waits until `watch_ns` is over.
 """
 
 from __future__ import annotations
@@ -42,16 +42,26 @@ def patience_ns(recovery_ns: int, settle_ns: int) -> int:
     return max(recovery_ns, settle_ns)
 
 
+def watch_ns(definition: Definition, limits: ReadLimits) -> int:
+    """Return how long after the faults a run looks for late effects.
+
+    An eventual rule means work in the background. Unless the system says how long that takes, a
+    second effect gets as much time as a first one. A lease that is longer shows as a lost job.
+    """
+    is_eventual = any(rule.is_eventual for rule in definition.rules)
+    return limits.settle_ns or (limits.recovery_ns + _PAUSE_MAX_NS if is_eventual else 0)
+
+
 class Ending:
     """The final operations of one run, on one of `threads` for each node."""
 
-    def __init__(self, load: Load, threads: range, limits: ReadLimits, *, lingers: bool) -> None:
-        """With `lingers`, a late effect can break a rule."""
+    def __init__(self, load: Load, threads: range, limits: ReadLimits, linger_ns: int) -> None:
+        """`linger_ns` is `watch_ns`, or 0 if no late effect can break a rule."""
         self._load = load
         self._definition = load.definition
         self._threads = threads
         self._limits = limits
-        self._lingers = lingers
+        self._linger_ns = linger_ns
         self._polling = Polling(load.definition, patience_ns(limits.recovery_ns, limits.settle_ns))
         self._answers_ns: list[int] = []
         self._writes_seen = 0
@@ -106,13 +116,13 @@ class Ending:
 
     def _has_third_step(self) -> bool:
         is_eventual = any(rule.is_eventual for rule in self._definition.rules)
-        is_worth_it = is_eventual or (self._lingers and self._limits.settle_ns > 0)
+        is_worth_it = is_eventual or self._linger_ns > 0
         return is_worth_it and bool(self._answers_ns) and not self._is_lost
 
     def _linger(self) -> Generatorish:
-        if not (self._has_third_step() and self._lingers and self._load.had_faults):
+        if not (self._has_third_step() and self._linger_ns and self._load.had_faults):
             return None
-        return sleep(max(0, self._limits.settle_ns - (self._answers_ns[-1] - self._answers_ns[0])))
+        return sleep(max(0, self._linger_ns - (self._answers_ns[-1] - self._answers_ns[0])))
 
     def _reads_again(self) -> Generatorish:
         return self._reads() if self._has_third_step() else None

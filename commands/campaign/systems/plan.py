@@ -514,9 +514,11 @@ def _overtime_ns(
     # the comparison of the nodes up to twice for each; the last episode and each last write once.
     waits = 3 * scenario.nodes + 6 + len(workloads_in(scenario.workload))
     waits_ns = waits * rejoin_ns + FINAL_OPERATIONS_MAX * final_ns
-    # A promise polls before its last write, and after it.
+    # A promise polls before its last write, waits for late effects, and polls again.
     patience_ns = rejoin_ns + round(system.settle_s * SECOND_NS)
-    waits_ns += sum(2 * longest_wait_ns(one, patience_ns) for one in load.stated.values())
+    waits_ns += sum(
+        2 * longest_wait_ns(one, patience_ns) + rejoin_ns for one in load.stated.values()
+    )
     return OVERTIME_NS + waits_ns + round((reads_s + system.settle_s) * SECOND_NS)
 
 

@@ -286,14 +286,16 @@ def test_a_worker_that_dies_with_nothing_to_do_is_found():
     assert causes(judgement) == {"jobs: every-acknowledged-job-takes-effect"}
 
 
-def test_a_second_effect_within_settle_s_is_found(monkeypatch):
-    """All jobs are done long before a lease ends."""
+@pytest.mark.parametrize(("settle_s", "recovery_s"), [(20, 1), (0, 20)])
+def test_a_late_second_effect_is_found(settle_s, recovery_s, monkeypatch):
+    """All jobs are done long before a lease ends. Without settle_s, the recovery timeout counts."""
 
     class Redelivers(Data):
         def effects(self):
             return super().effects() + [1] * (self.now_ns > 20e9)
 
-    monkeypatch.setattr("cheating_store.Described.settle_s", 20)
+    monkeypatch.setattr("cheating_store.Described.settle_s", settle_s)
+    monkeypatch.setattr("cheating_store.Described.recovery_timeout_s", recovery_s)
     monkeypatch.setattr("workloads.promise.load._has_faults", lambda _trace: True)
 
     judgement, _ = run_store(Store("honest", Redelivers), "jobs")
