@@ -20,6 +20,14 @@ NUMBER_MAX: Final = 20
 """A crash comes at one of the next messages of its kind. The very first ones would all belong to
 the start of a node that has just crashed.
 """
+SAMPLE_MIN, SAMPLE_ENOUGH = 40, 200
+SIGHTINGS: Final = 4
+"""Between these sizes, a sample must have so many messages for each different one."""
+
+
+def is_enough(sample: Sequence[MessageKind]) -> bool:
+    """Return whether most kinds have come again. One that was seen once would pass for data."""
+    return len(sample) >= min(SAMPLE_ENOUGH, max(SAMPLE_MIN, SIGHTINGS * len({*sample})))
 
 
 def kinds_in(sample: Sequence[MessageKind]) -> Counter[MessageKind]:
@@ -45,27 +53,36 @@ class LearnedMessages:
     def __init__(self) -> None:
         self._kinds: Counter[MessageKind] = Counter()
         self._tried: Counter[MessageKind] = Counter()
+        self._has_usual_side: dict[int, bool] = {}
+        """For the first turn of all kinds, their second, and so on."""
 
     def see(self, sample: Sequence[MessageKind]) -> None:
         """Replace the last sample: roles may have changed since."""
         self._kinds = kinds_in(sample)
 
+    def untried(self) -> int:
+        """Return how many kinds have had no turn. They are chosen next."""
+        return len(self._kinds.keys() - self._tried.keys())
+
     def choose(self, draw: Stream) -> tuple[MessagePoint, int] | None:
         """Draw a crash point and the number of its message; None if nothing was sent.
 
         Three of four crashes come before an answer, or after any other message. Then work is done
-        of which the side that asked for it never learns.
+        of which the side that asked for it never learns. The side is drawn once for a round of all
+        kinds: crashes before one message and after the next would leave out the time between them.
         """
         if not self._kinds:
             return None
         usual = median_low(self._kinds.values())
 
-        def next_turn(kind: MessageKind) -> float:
+        def next_turn(kind: MessageKind) -> tuple[bool, float]:
             turns = min(TURNS_MAX, max(1, self._kinds[kind] // usual))
-            return (self._tried[kind] + draw.fraction()) / turns
+            return kind in self._tried, (self._tried[kind] + draw.fraction()) / turns
 
         kind = min(self._kinds, key=next_turn)
         self._tried[kind] += 1
-        after = not kind.is_answer if draw.below(4) else kind.is_answer
-        number = 1 + draw.below(min(NUMBER_MAX, self._kinds[kind]))
+        is_usual = self._has_usual_side.setdefault(self._tried[kind], draw.below(4) > 0)
+        after = kind.is_answer != is_usual
+        # The wait may be no longer than the sample was, and the node must first start again.
+        number = 1 + draw.below(min(NUMBER_MAX, 1 + self._kinds[kind] // 2))
         return MessagePoint(kind.receiver, kind.words, after), number

@@ -138,15 +138,22 @@ class _ProgramAuthor(Author):
         """As `between_rounds`, but each crash comes exactly at a message, so none is slowed.
 
         Most nodes start again at once. One stays away until its peers may have given up on it.
+        A service of an application goes on until each kind of its messages has had a crash.
         """
+        is_application = self.scope.among_services and not self.scope.fails_over
+        # Clients may be served while a worker still starts.
+        restart = ["restore all", "await-writes 1", *["await-messages all"] * is_application]
         steps = ["watch-messages all"]
         crashes = MESSAGE_CRASHES // 2 if self.scope.fails_over else MESSAGE_CRASHES
         outages_ms = [*ROUND_OUTAGES_MS, *[0] * (crashes - len(ROUND_OUTAGES_MS))]
         for outage_ms in self.in_any_order(*outages_ms):
             steps += [f"crash-at-message all {self.stop()} {self.seed()}"]
             steps += [f"sleep {outage_ms}"] if outage_ms else []
-            steps += ["restore all", "await-writes 1"]
-        return steps[:-2]
+            steps += restart
+        del steps[-len(restart) :]
+        if is_application:
+            steps += [f"crash-at-other-messages all {self.stop()} {self.seed()}"]
+        return steps
 
     def lagging_followers(self) -> Steps:
         """Messages are slow, so a follower of a bare majority has writes that it does not know to

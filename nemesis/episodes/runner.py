@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Any, ClassVar, Final, cast
@@ -35,7 +35,7 @@ from harness.history.operation import Operation
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import MS_NS, Faults
-from nemesis.episodes.message_steps import LearnedMessages
+from nemesis.episodes.message_steps import LearnedMessages, is_enough
 from nemesis.episodes.reference_steps import ReferenceSteps
 from nemesis.episodes.refusals import Refusals, Refused
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
@@ -57,8 +57,10 @@ also how long its recovery may go on after it has begun to serve.
 """
 LEAD_TRIES: Final = 2
 SAMPLE_NS: Final = 500 * MS_NS
-SAMPLE_MESSAGES: Final = 40
-"""Messages are watched for this long, and again while fewer than these were seen."""
+"""Messages are watched for this long, and again while too few were seen."""
+GLANCE_NS: Final = 50 * MS_NS
+"""The same where one message is enough."""
+OTHER_MESSAGES_MAX: Final = 20
 
 
 class _Steps(Arguments, kw_only=True):
@@ -128,6 +130,8 @@ class _Runner:
         self._crash_wait_ns = 0
         self._maintaining = 0
         self._messages = LearnedMessages()
+        self._has_messages = False
+        self._coming: deque[str] = deque()
         self._done: dict[str, Any] = {}
 
     async def run(self, value: dict[str, Any]) -> dict[str, Any]:
@@ -141,9 +145,11 @@ class _Runner:
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
-        for number, text in enumerate(value["steps"], 1):
+        self._coming = deque(value["steps"])
+        while self._coming:
+            text = self._coming.popleft()
             is_late = 0 < value.get("end_ns", 0) < self._world.now_ns()
-            if (is_late or signals_of(self._world).has_failed) and number < len(value["steps"]):
+            if (is_late or signals_of(self._world).has_failed) and self._coming:
                 continue
             done["steps"].append(text)
             await self._step(*shlex.split(text))
@@ -301,11 +307,21 @@ class _Runner:
         sample: list[MessageKind] = []
         end_ns = self._world.now_ns() + self._work_ns
         try:
-            while len(sample) < SAMPLE_MESSAGES and self._world.now_ns() < end_ns:
+            while not is_enough(sample) and self._world.now_ns() < end_ns:
                 sample += await world.sample_messages(nodes, SAMPLE_NS)
         except WorldFailed as failure:
             self._saw(f"no message can be seen: {failure}", "messages not watched")
         self._messages.see(sample)
+        self._has_messages = bool(sample)
+
+    async def await_messages(self, nodes: list[str]) -> None:
+        """Wait until nodes whose messages were learned send again."""
+        world = cast("MessageCrashes", self._world)
+        end_ns = self._world.now_ns() + max(self._work_ns, self._patience.limit_ns)
+        while self._has_messages and not await world.sample_messages(nodes, GLANCE_NS):
+            if self._world.now_ns() >= end_ns:
+                self._saw("no message was sent")
+                self._has_messages = False  # or each further step would wait as long
 
     async def crash_at_message(self, nodes: list[str], how: MomentStrike, seed: str) -> None:
         """Crash a node at a message that was learned; the episode is repeated with that message.
@@ -323,6 +339,14 @@ class _Runner:
         step = [side, point.receiver, " ".join(point.words), str(number)]
         self._done["steps"].append(shlex.join(["crash-at-send", role, how, *step]))
         await self.crash_at_send(nodes, how, *step)
+
+    async def crash_at_other_messages(self, _nodes: list[str], how: str, seed: str) -> None:
+        """Replace this step with a restart and a crash for each kind that has had no turn."""
+        role = shlex.split(self._done["steps"].pop())[1]
+        for turn in range(min(OTHER_MESSAGES_MAX, self._messages.untried())):
+            crash = f"crash-at-message {role} {how} {int(seed) + turn}"
+            steps = [f"restore {role}", "await-writes 1", f"await-messages {role}", crash]
+            self._coming.extendleft(reversed(steps))
 
     async def crash_at_send(self, nodes: list[str], how: MomentStrike, *step: str) -> None:
         """Wait until one of the nodes sends such a message, and crash it there."""

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 import reprise
+from commands.cli.output import print_summary
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -123,3 +124,25 @@ def test_an_outage_excuses_no_other_exit(script, tmp_path):
 
     assert result.valid is False
     assert (result.findings[0]["checker"], result.findings[0]["node"]) == ("errors", "worker-1")
+
+
+def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):
+    """The worker outlives the outage, and then ends for a reason of its own."""
+    waits = "until redis-cli -h {db-1} ping; do sleep 0.1; done 2>/dev/null"
+    script = f"{WORKS}; {waits}; sleep 0.2; echo panic: order 17 has no price; exit 1"
+
+    result = application(tmp_path, script, ["kill db-1", "sleep 300", "restore db-1", "sleep 1500"])
+    print_summary(result.data)
+
+    assert result.valid is True
+    assert "1 of worker: panic: order N has no price" in capsys.readouterr().out
+
+
+def test_a_worker_that_starts_slowly_crashes_at_each_of_its_messages(tmp_path):
+    """Its start takes longer than the wait for a message."""
+    sends = "for key in aa bb cc; do redis-cli -h {db-1} get $key; done"
+    steps = ["sleep 3500", "watch-messages worker-1", "crash-at-other-messages worker-1 kill 1"]
+
+    result = application(tmp_path, f"sleep 3.5; while :; do {sends}; sleep 0.1; done", steps)
+
+    assert result.facts["episodes"]["crashes at messages"] == 3

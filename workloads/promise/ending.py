@@ -30,6 +30,7 @@ from harness.history.paired import NEVER
 from harness.history.promised import ARGS, RESULT
 from workloads.ending import LAST_READS_NS, RETRY_NS, ReadLimits, at_each_node, when_due
 from workloads.promise.calls import Call, Moment
+from workloads.promise.definition import Definition
 from workloads.promise.load import Load
 from workloads.promise.results import restored
 from workloads.promise.rules import Polling, PromiseMistake, Wait

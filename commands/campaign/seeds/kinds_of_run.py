@@ -30,7 +30,7 @@ class Size(NamedTuple):
 
 class Kind(NamedTuple):
     """A kind of run. A simulation costs processor time for each operation and none for waiting, so
-    its seeds are shorter and have less load.
+    its seeds are shorter and have less load. Jobs have that load in real time too.
     """
 
     name: str

@@ -155,6 +155,11 @@ def _is_single(scenario: Scenario, system: System) -> bool:
     return len(all_nodes(system, scenario.nodes)) == 1
 
 
+def _leaves_backlog(scenario: Scenario) -> bool:
+    """Return whether clients can hand in work faster than it is done. The run then waits for it."""
+    return "jobs" in workloads_in(scenario.workload)
+
+
 def _kind_at(
     place: Place, given: Scenario, system: System, chosen: AbstractSet[str]
 ) -> tuple[str, int]:
@@ -163,7 +168,7 @@ def _kind_at(
     may_crash = not given.nemesis and not {"kill", "power"}.isdisjoint(system.faults)
     may_be_short = given.workload != TEST_COMMANDS and not chosen & {"rate", "time_limit_s"}
     # Starts and elections make a simulated cluster's crash cost almost as much as a whole seed.
-    is_cheap = not given.simulated or _is_single(given, system)
+    is_cheap = _is_single(given, system) or not (given.simulated or _leaves_backlog(given))
     if place.is_long and may_crash and may_be_short and is_cheap:
         if not number and place.left_s >= SPARE_MIN_S:
             return kinds.CRASH, 0
@@ -261,12 +266,14 @@ def _with_deadline(plan: Scenario, system: System, place: Place, *, is_chosen: b
 
 def _with_pace(plan: Scenario, draw: Stream) -> Scenario:
     """Return `plan` with the rates and the workloads of its kind."""
-    load = _sizes(plan)[plan.kind].load
+    is_light = plan.simulated or _leaves_backlog(plan)
+    kind = next(one for one in kinds.KINDS if one.name == plan.kind)
+    load = (kind.simulated if is_light else kind.real_time).load
     drawn = replace(
         plan.drawn,
         writes_max=pick(draw, *load.writes_max),
         burst=pick(draw, *BURSTS),
-        waiting_rate=SIMULATED_WAITING_HZ if plan.simulated else WAITING_HZ,
+        waiting_rate=SIMULATED_WAITING_HZ if is_light else WAITING_HZ,
     )
     plan = replace(plan, rate=pick(draw, *load.rates_hz), drawn=drawn)
     names = workloads_in(plan.workload)

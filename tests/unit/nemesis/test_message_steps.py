@@ -7,7 +7,7 @@ import pytest
 from cluster.worlds.message_points import MessageKind, MessagePoint, MessageWatch, words_of
 from cluster.worlds.tape import Stream
 from harness.errors import UserMistake
-from nemesis.episodes.message_steps import LearnedMessages, kinds_in
+from nemesis.episodes.message_steps import LearnedMessages, is_enough, kinds_in
 from nemesis.episodes.steps import check_steps
 
 
@@ -56,6 +56,24 @@ def test_most_crashes_come_after_a_request_or_before_an_answer(is_answer):
     sides = Counter(point.after for point in chosen([sent("ok", is_answer=is_answer)], 100))
 
     assert sides[not is_answer] > sides[is_answer] > 0
+
+
+def test_the_first_round_has_each_kind_once_and_all_on_one_side():
+    """So a crash falls between any two messages that follow each other."""
+    steps = [sent(letter * 2) for letter in "abcdefghijklmnopqrst"]
+
+    points = chosen([sent("ping")] * 500 + steps * 2, 21)
+
+    assert len({point.words for point in points}) == 21
+    assert len({point.after for point in points}) == 1
+
+
+@pytest.mark.parametrize(
+    ("kinds", "times", "enough"), [(2, 20, True), (40, 1, False), (40, 4, True), (200, 1, True)]
+)
+def test_a_node_with_many_kinds_of_message_is_watched_for_longer(kinds, times, enough):
+    """Messages that never come again do not prolong that without end."""
+    assert is_enough([sent("x" * size) for size in range(kinds)] * times) is enough
 
 
 def test_each_node_counts_its_own_messages_and_only_one_is_struck():

@@ -315,3 +315,13 @@ def test_an_application_mostly_crashes_at_messages(world: str, first: str) -> No
     assert kinds[0] == first
     assert kinds.count(first) > 10
     assert "episodes" in kinds[:2]
+
+
+def test_jobs_begin_with_crashes_at_messages_under_a_light_load() -> None:
+    """A backlog would use up the budget."""
+    system = Path(__file__).parents[3] / "examples/applications/outbox/system.py"
+
+    drawn = seeds(str(system), 12, is_long=True, workload="jobs")
+
+    assert drawn[0].kind == "messages"
+    assert max(one.rate for one in drawn if one.kind == "messages") <= 20

@@ -288,7 +288,7 @@ def test_a_worker_that_dies_with_nothing_to_do_is_found():
 
 @pytest.mark.parametrize(("settle_s", "recovery_s"), [(20, 1), (0, 20)])
 def test_a_late_second_effect_is_found(settle_s, recovery_s, monkeypatch):
-    """All jobs are done long before a lease ends. Without settle_s, the recovery timeout counts."""
+    """All jobs are done before a lease ends. Without settle_s, the recovery timeout counts."""
 
     class Redelivers(Data):
         def effects(self):
