@@ -41,10 +41,12 @@ def kinds_in(sample: Sequence[MessageKind]) -> Counter[MessageKind]:
         return [message._replace(words=message.words[:size]) for size in sizes]
 
     shared = Counter(kind for message in sample for kind in beginnings(message))
-    return Counter(
+    kinds = Counter(
         next(kind for kind in beginnings(message) if shared[kind] > 1 or not kind.words)
         for message in sample
     )
+    # A single message shares its beginning with a longer kind, at which its crash would come.
+    return Counter({kind: count for kind, count in kinds.items() if count > 1 or not kind.words})
 
 
 class LearnedMessages:

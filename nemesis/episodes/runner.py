@@ -316,12 +316,17 @@ class _Runner:
 
     async def await_messages(self, nodes: list[str]) -> None:
         """Wait until nodes whose messages were learned send again."""
+        if self._has_messages and not await outage(self._world, self._sends_in_time(nodes)):
+            self._saw("no message was sent")
+            self._has_messages = False  # or each further step would wait as long
+
+    async def _sends_in_time(self, nodes: list[str]) -> bool:
         world = cast("MessageCrashes", self._world)
-        end_ns = self._world.now_ns() + max(self._work_ns, self._patience.limit_ns)
-        while self._has_messages and not await world.sample_messages(nodes, GLANCE_NS):
+        end_ns = self._world.now_ns() + FIRST_PATIENCE_NS[True]
+        while not await world.sample_messages(nodes, GLANCE_NS):
             if self._world.now_ns() >= end_ns:
-                self._saw("no message was sent")
-                self._has_messages = False  # or each further step would wait as long
+                return False
+        return True
 
     async def crash_at_message(self, nodes: list[str], how: MomentStrike, seed: str) -> None:
         """Crash a node at a message that was learned; the episode is repeated with that message.

@@ -56,6 +56,8 @@ PLANNED_QUARTERS: Final = (0, 2, 1, 3)
 WAITING_HZ: Final = 50.0
 SIMULATED_WAITING_HZ: Final = 20.0
 """See `Drawn.waiting_rate`."""
+BACKLOG_WAITING_HZ: Final = 4.0
+"""The same for jobs whose worker spends most of the run starting. Bursts would leave long gaps."""
 LARGE_VALUES_HZ: Final = 100.0
 """The highest rate with large values."""
 VALUE_BYTES: Final = (4096, 32768, 32768)
@@ -275,6 +277,8 @@ def _with_pace(plan: Scenario, draw: Stream) -> Scenario:
         burst=pick(draw, *BURSTS),
         waiting_rate=SIMULATED_WAITING_HZ if is_light else WAITING_HZ,
     )
+    if plan.kind == MESSAGES and _leaves_backlog(plan):
+        drawn = replace(drawn, burst=1, waiting_rate=BACKLOG_WAITING_HZ)
     plan = replace(plan, rate=pick(draw, *load.rates_hz), drawn=drawn)
     names = workloads_in(plan.workload)
     if plan.kind == kinds.CRASH and "set" in names and not plan.simulated:

@@ -41,6 +41,11 @@ def test_words_that_do_not_come_again_are_no_part_of_a_kind():
     assert kinds_in(sample) == {sent("put"): 2, sent(""): 2}
 
 
+def test_an_id_that_looks_like_a_word_makes_no_further_kind():
+    """It would cost a crash."""
+    assert kinds_in([sent("job done")] * 3 + [sent("job fade done")]) == {sent("job done"): 3}
+
+
 def test_a_rare_message_gets_its_turn_among_heartbeats():
     """A crash at a random message would hit it once in 250 times."""
     sample = [sent("ping")] * 500 + [sent("claim"), sent("finish")] * 2
