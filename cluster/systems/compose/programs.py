@@ -15,6 +15,13 @@ _SHELLS: Final = frozenset({"sh", "ash", "bash", "dash"})
 _LAUNCHERS: Final = _SHELLS | {"exec", "env", "tini", "dumb-init", "python", "node", "java", "ruby"}
 """The program is named after these and their options."""
 _SETTING: Final = re.compile(r".*[=$].*|.*:(//.*|\d+)|.*\.(conf|cfg|cnf|ini|json|toml|ya?ml)")
+_SCRIPT: Final = re.compile(r".*\.(php|py|[cm]?js|ts|rb|pl|jar|dll)")
+_NOT_CODE: Final = re.compile(
+    r"/(etc|run|tmp|var/lib)/.*|.*\.(crt|env|key|pem|properties|txt|xml)"
+    r"|.*[/_.-](\w*data(dir|log)?|db|state|storage|wal|logs?|cache|uploads|conf|configs?|certs?)"
+    r"([_.-]?\d+)?"
+)
+"""Paths in a container at which each replica may have its own data or settings."""
 
 _SERVERS: Final = {
     "postgresql": "postgres postgresql postgis pgvector timescaledb patroni spilo",
@@ -64,6 +71,23 @@ def program_of(container: Container) -> tuple[str, ...]:
             found.append(name)
     # Redis and its Sentinel are one file.
     return (*found, "sentinel") if "--sentinel" in words else tuple(found)
+
+
+def code_of(container: Container) -> tuple[str, ...]:
+    """Return what tells two applications with one image and one `program_of` apart: their scripts,
+    their working folder, and what they mount from the host besides data and settings.
+    """
+    if is_database(container):
+        return ()
+    scripts = filter(_SCRIPT.fullmatch, _without_shell(container.command))
+    mounted = [
+        one.source for one in container.mounts if one.kind == "bind" and _may_be_code(one.target)
+    ]
+    return (*scripts, *filter(_may_be_code, [container.folder]), *mounted)
+
+
+def _may_be_code(path: str) -> bool:
+    return not (_NOT_CODE.fullmatch(path) or _SETTING.fullmatch(path))
 
 
 def _without_shell(command: Sequence[str]) -> Sequence[str]:

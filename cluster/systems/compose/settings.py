@@ -12,7 +12,7 @@ from cluster.node_names import OWN
 from cluster.systems.attributes import TAKEN, check_values
 from cluster.systems.compose.deployment import Container, Deployment
 from cluster.systems.compose.left_out import LEAVE_OUT
-from cluster.systems.compose.programs import program_of
+from cluster.systems.compose.programs import code_of, program_of
 from cluster.systems.protocols.protocol import LOGIN
 
 KEEP_VARIABLES = "keep_variables"
@@ -92,7 +92,8 @@ def groups_of(
     alike: dict[object, list[str]] = {}
     for name, one in containers.items():
         # A protocol tells the program better than a command, which differs for a replica.
-        program = program_of(one) if by_program and "protocol" not in one.settings else ()
+        is_told = not by_program or "protocol" in one.settings
+        program = () if is_told else (program_of(one), code_of(one))
         usual = (one.image_id, program, json.dumps(one.settings, sort_keys=True), one.is_job)
         alike.setdefault(one.settings.get("group") or usual, []).append(name)
 

@@ -63,6 +63,30 @@ def test_groups_follow_the_program(one, other, are_alike):
 
 
 @pytest.mark.parametrize(
+    ("key", "value", "are_alike"),
+    [
+        ("volumes", "/project/app{}:/var/www/html", False),
+        ("volumes", "/project/app{}/main.py:/app/main.py:ro", False),
+        ("working_dir", "/srv/app{}", False),
+        ("command", "php /srv/app{}/index.php", False),
+        ("volumes", "/project/app:/var/www/html", True),
+        ("volumes", "/project/node{}:/app/data", True),
+        ("volumes", "/project/node{}:/var/lib/shop", True),
+        ("volumes", "/project/node{}.yaml:/app/node.yaml", True),
+        ("volumes", "node{}:/raft", True),
+    ],
+)
+def test_groups_follow_the_code_that_one_image_runs(key, value, are_alike):
+    """Replicas may have their own data and settings, and `group` has the last word."""
+    given = {f"app{number}": value.format(number) for number in (1, 2)}
+    apps = {name: {key: [one] if key == "volumes" else one} for name, one in given.items()}
+    joined = {name: {**keys, "x-reprise": {"group": "web"}} for name, keys in apps.items()}
+
+    assert (("app1", "app2") in named_groups(stack({"db": SQL, **apps})).values()) == are_alike
+    assert named_groups(stack({"db": SQL, **joined}))["web"] == ("app1", "app2")
+
+
+@pytest.mark.parametrize(
     ("services", "hint"),
     [
         (PATRONI, "to patroni1, patroni2 the line .*: postgresql}"),
