@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+UNKNOWN_EXIT = -1000
+"""In place of an exit code that Docker has not told. Whoever gets it fails with `unknown_exit`."""
+
 
 class WorldFailed(Exception):
     """The world failed, not the cluster: the run says nothing about the system under test.
@@ -23,3 +26,11 @@ class WorldMissing(WorldFailed):
     def __init__(self, reason: str, remedy: str = "") -> None:
         super().__init__(reason)
         self.remedy = remedy
+
+
+def unknown_exit(what: str) -> WorldFailed:
+    """Return the error for `UNKNOWN_EXIT`: the end of `what` may have been a crash, or our kill."""
+    return WorldFailed(
+        f"Docker did not say in time how {what} has ended; "
+        "see whether `docker info` works, or use fewer --jobs"
+    )

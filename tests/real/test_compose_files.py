@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -387,3 +388,19 @@ command = ["sh", "-c", "echo no login as $1; exit 3", "--password", "DUMMY-1"]
         run(file, "sim", "kill", "n1")
 
     assert [one.name for one in leaks_in(tmp_path / "store")] == ["db.toml"]
+
+
+@pytest.mark.parametrize(
+    ("call", "keys", "what"),
+    [
+        ("wait", "command: sleep 3, x-reprise: {may_exit: true}", "app"),
+        ("exec_inspect", "command: sleep 99, healthcheck: {test: ls}", "a command of app"),
+    ],
+)
+def test_an_exit_code_that_docker_withholds_is_no_kill(tmp_path, monkeypatch, call, keys, what):
+    """The run ends without a verdict."""
+    monkeypatch.setattr(f"docker.APIClient.{call}", Mock(side_effect=TimeoutError))
+    file = written(tmp_path, f"{ONE_REDIS}  app: {{image: reprise-example-redis, {keys}}}")
+
+    with pytest.raises(HarnessError, match=f"did not say in time how {what} has ended"):
+        run(file, "docker", "pause", "db")

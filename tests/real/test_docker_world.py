@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import docker_lab
 import pytest
@@ -21,7 +22,7 @@ from cluster.worlds.docker.container import ContainerProcess
 from cluster.worlds.docker.daemon import connect
 from cluster.worlds.docker.exit_status import exit_code_of
 from cluster.worlds.docker.image import USER_ID, node_image
-from cluster.worlds.errors import WorldFailed
+from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
 from cluster.worlds.world import DiskFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -147,6 +148,16 @@ def test_a_signal_to_a_process_that_has_just_ended_is_no_failure(monkeypatch, ke
         assert await handle.wait(5) == code
 
     asyncio.run(signal_too_late())
+
+
+def test_an_exit_code_that_docker_withholds_is_unknown():
+    """The node may have crashed, so this is no kill."""
+    silent = Mock(attrs={"State": {"Pid": 0}}, wait=Mock(side_effect=TimeoutError))
+
+    async def exit_code():
+        return await ContainerProcess(silent, lambda *_: None).wait(5)
+
+    assert asyncio.run(exit_code()) == UNKNOWN_EXIT
 
 
 @pytest.mark.parametrize(("script", "code"), [("exit 78", 78), ("kill -9 $$", -9), ("true", 0)])

@@ -14,6 +14,8 @@ from cluster.reference.node.crash_points import UnknownCrashPoint
 from cluster.reference.node.process_config import LinkCuts, read_process_config
 from cluster.requests import CrashOrder
 from cluster.trace import Applied, Armed, FalseClaim, HitPoint, Stopped
+from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
+from cluster.worlds.process.host import AwaitedProcess
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -229,3 +231,14 @@ def test_down_ends_paused_nodes_and_is_safe_twice(tmp_path):
     for pid in pids:
         with pytest.raises(ProcessLookupError):
             os.kill(pid, 0)
+
+
+def test_a_host_that_withholds_an_exit_code_fails_the_run(tmp_path, monkeypatch):
+    """The node may have crashed just before the kill."""
+    report = AwaitedProcess._report_end
+    monkeypatch.setattr(
+        AwaitedProcess, "_report_end", lambda self, _code, at_ns: report(self, UNKNOWN_EXIT, at_ns)
+    )
+
+    with pytest.raises(WorldFailed, match="did not say in time how n1 has ended"):
+        in_lab(Lab(tmp_path / "run"), lambda lab: lab.kill("n1"))

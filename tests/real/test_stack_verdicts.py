@@ -88,6 +88,22 @@ def test_a_store_that_loses_data_and_a_stuck_application_are_both_named(verdict)
     assert "app does not serve again within 2 s after the last fault: its port 6379" in said
 
 
+def test_a_port_that_only_accepts_fails_and_one_of_a_setup_is_not_demanded(verdict):
+    """After its restart `app` listens, but is stopped; `slow` comes back while that is checked."""
+    hang = "until redis-cli ping; do sleep 0.01; done; kill -STOP $$!; sleep 99"
+    script = f"mkdir /lock && exec {SERVER}; {SERVER} & {hang}"
+    app = {"command": ["sh", "-c", script], "expose": [6379]}
+    setup = f"mkdir /lock && {{ {SERVER} --port 7000 & sleep 1.6; kill $$!; }} || sleep 1.5"
+    slow = {"command": ["sh", "-c", f"{setup}; exec {SERVER}"], "expose": [6379, 7000]}
+
+    said = verdict("app", "slow", a=SAFE, app=app, slow=slow)
+
+    assert said.startswith("INVALID"), said
+    assert "its port 6379 accepts connections, but no longer replies" in said
+    assert "more like it" not in said
+    assert "port 7000 of slow was not checked" in said
+
+
 def test_two_stores_that_are_taken_for_one_get_the_line_that_separates_them(verdict):
     """They differ before the first fault."""
     said = verdict("a", a=SAFE, b=SAFE)

@@ -169,6 +169,7 @@ def _restarts(service: Keys) -> bool:
 def _ports(service: Keys, usual: Keys) -> tuple[int, ...]:
     """Return the declared TCP ports inside the container; of a range, the first."""
     declared = [*service.get("expose", ()), *(usual.get("ExposedPorts") or ())]
+    declared.append(_settings(service).get("port"))
     for one in service.get("ports", ()):
         is_long = isinstance(one, Mapping)
         declared.append(f"{one['target']}/{one.get('protocol') or 'tcp'}" if is_long else one)

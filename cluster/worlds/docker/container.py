@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from cluster.worlds.docker.exit_status import exit_code_of
 from cluster.worlds.docker.waits import DAEMON_S
-from cluster.worlds.errors import WorldFailed
+from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
 from cluster.worlds.process.host import AwaitedProcess, ExitCallback
 
 if TYPE_CHECKING:
@@ -71,7 +71,7 @@ class ContainerProcess(AwaitedProcess):
     async def _finish(self, ended_ns: int) -> None:
         code = await self._kernel_exit_code()
         if code is None:
-            code = -signal.SIGKILL
+            code = UNKNOWN_EXIT
             with contextlib.suppress(OSError):  # it has ended, even if the daemon does not say how
                 status = await asyncio.to_thread(self._container.wait, timeout=DAEMON_S)
                 code = int(status["StatusCode"])

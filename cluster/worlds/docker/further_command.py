@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from cluster.worlds.docker.system_program import ContainerProgram, FollowedProgram, copy_output
 from cluster.worlds.docker.waits import DAEMON_S
+from cluster.worlds.errors import UNKNOWN_EXIT
 
 if TYPE_CHECKING:
     from docker import DockerClient
@@ -51,10 +52,14 @@ class FurtherCommand(FollowedProgram):
         return [pid for pid in self._beside.members() if _session_of(pid) == self.pid]
 
     def _follow(self, command: Sequence[str], environment: Mapping[str, str]) -> None:
-        code = _KILLED
+        from docker.errors import APIError  # noqa: PLC0415 - an extra
+
+        code = UNKNOWN_EXIT
         try:
             code = self._run(command, environment)
         except OSError as error:  # those of the daemon too
+            if isinstance(error, APIError):
+                code = _KILLED
             with suppress(OSError), self._output.open("a", encoding="utf-8") as output:
                 output.write(f"{error}\n")
         finally:

@@ -11,12 +11,13 @@ import select
 import signal
 import subprocess
 import threading
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from cluster.worlds.docker.waits import DAEMON_S
-from cluster.worlds.errors import WorldFailed
+from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
 from cluster.worlds.isolated.process import members_of, process_space
 
 if TYPE_CHECKING:
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
 
 _SIGNALLED = 128
 """Added to the signal's number in Docker's exit code of a killed process."""
+_LATE_S = 10.0
+"""An exit that Docker tells later than this must not be taken for a kill that came meanwhile."""
 
 
 class FollowedProgram:
@@ -122,12 +125,14 @@ class ContainerProgram(FollowedProgram):
         """
         if self._first >= 0:
             _await_readable(self._first)
-        code = -signal.SIGKILL
+        code: int = -signal.SIGKILL
         if not self._killed:
+            code, late_s = UNKNOWN_EXIT, time.monotonic() + _LATE_S
             copying.join(DAEMON_S)
             with suppress(Exception):  # the end of the run has removed the container
                 status = int(self.container.wait(timeout=DAEMON_S)["StatusCode"])
-                code = _SIGNALLED - status if status > _SIGNALLED else status
+                if not self._killed or time.monotonic() < late_s:
+                    code = _SIGNALLED - status if status > _SIGNALLED else status
         self._report(code)
         copying.join(DAEMON_S)
         if self._first >= 0:

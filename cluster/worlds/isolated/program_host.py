@@ -28,7 +28,7 @@ from cluster.command_name import CALLED
 from cluster.effects import Written
 from cluster.long_waits import named_wait
 from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
-from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed, WorldMissing, unknown_exit
 from cluster.worlds.host.limits import limit_open_files
 from cluster.worlds.host.power_disk.device import DeviceFault
 from cluster.worlds.host.power_disk.messages import LostWork, Strike
@@ -181,6 +181,8 @@ class ProgramHost(ABC):
             code = program.wait()
             reason = f"still running after {timeout_s:g} s"
         self._steps.remove(program)
+        if code == UNKNOWN_EXIT:
+            raise unknown_exit(f"a command of {self.name}")
         if code != 0:
             output = log_excerpt(self.log, begin)
             raise WorldFailed(f"{self.name}: {' '.join(command)}: {reason}\n{output}")
@@ -208,6 +210,8 @@ class ProgramHost(ABC):
         finally:
             if not codes:
                 program.kill()
+        if codes[0] == UNKNOWN_EXIT:
+            raise unknown_exit(f"a command of {self.name}")
         return codes[0]
 
     def start(

@@ -29,7 +29,7 @@ from cluster.reference.node.crash_points import check_order
 from cluster.reference.node.process_config import LinkCuts, ProcessConfig
 from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Armed, Event, Fault, HitPoint, Stopped
-from cluster.worlds.errors import WorldFailed
+from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed, unknown_exit
 from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.process.event_loop import ending_nodes
 from cluster.worlds.process.host import Host, ProcessHandle, Site
@@ -237,6 +237,9 @@ class ProcessWorld(WallTimeline):
         """Record the end of a process, and its cause as far as it is known."""
         real.process = None
         real.exit_code = exit_code
+        if exit_code == UNKNOWN_EXIT:
+            self.fail(unknown_exit(real.name))
+            return
         cause, message = exit_cause(real, exit_code, self._strike_action(real))
         self._trace.append(
             Stopped(

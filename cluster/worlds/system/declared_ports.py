@@ -1,53 +1,142 @@
-"""The ports that a container declares: one that has answered must answer again after a fault.
+"""The ports that a container declares: each must answer after the faults as well as it did before.
 
-The others prove nothing. A worker often has the image of a web server, and so its port.
+One that never opens proves nothing: a worker often has the image of a web server, and so its port.
 """
 
 from __future__ import annotations
 
 import asyncio
+import re
+from collections.abc import Callable
+from contextlib import closing
 from typing import Final
 
+from cluster.systems.compose.programs import is_database
+from cluster.systems.services import has_client
 from cluster.worlds.system.node import NodeSlot
+from cluster.worlds.system.port_history import Answer
 
-_CONNECT_S: Final = 2.0
-_LOOK_AGAIN_S: Final = 0.25
+NO_REPLY: Final = "accepts connections, but no longer replies"
+_LEARN_S, _CHECK_S = 2.0, 4.0
+"""The second is longer, so that a reply which was just in time is not late after the faults."""
+_REST_OF_REPLY_S: Final = 0.5
+_LOOK_AGAIN_S, _ASK_AGAIN_S = 0.25, 1.0
+_REQUESTS_MAX: Final = 5
+"""How often a server that is warming up may show a better answer."""
+_REQUEST: Final = b"GET / HTTP/1.0\r\nHost: localhost\r\nUser-Agent: reprise\r\n\r\n"
+_SERVER_ERROR: Final = re.compile(rb"HTTP/\S+ 5")
+_READ_BYTES: Final = 1 << 16
 
 
-async def _answers(slot: NodeSlot, port: int) -> bool:
+async def answer_of(address: str, port: int, wanted: Answer, timeout_s: float) -> Answer:
+    """Return how well a port answers, up to `wanted`. It gets a request only if that needs one."""
+    answer = Answer.UNREACHABLE
     try:
-        async with asyncio.timeout(_CONNECT_S):
-            _, writer = await asyncio.open_connection(slot.node.address, port)
+        async with asyncio.timeout(timeout_s):
+            reader, writer = await asyncio.open_connection(address, port)
+            answer = Answer.ACCEPTS
+            with closing(writer):
+                if wanted == Answer.ACCEPTS:
+                    return answer
+                if wanted == Answer.HANGS_UP:
+                    writer.write_eof()
+                else:
+                    writer.write(_REQUEST)
+                if not (reply := await reader.read(_READ_BYTES)):
+                    return Answer.HANGS_UP
+                answer = Answer.SERVER_ERROR if _SERVER_ERROR.match(reply) else Answer.REPLIES
+                async with asyncio.timeout(_REST_OF_REPLY_S):  # or it would log a broken pipe
+                    while await reader.read(_READ_BYTES):
+                        pass
+    except ConnectionRefusedError:
+        return Answer.CLOSED
+    except ConnectionError:
+        answer = max(answer, Answer.HANGS_UP)
     except OSError:
-        return False
-    writer.close()
-    return True
+        pass
+    return min(answer, wanted)
 
 
-def _silent_ports(slot: NodeSlot) -> list[int]:
-    """Return the ports that have not answered yet, unless the node has a better check."""
-    container = slot.container
-    if container is None or container.health or container.is_job or slot.node.port or slot.is_done:
-        return []
-    return [port for port in container.ports if port not in slot.open_ports]
+def _ports_of(slot: NodeSlot) -> tuple[int, ...]:
+    """Return the ports to watch; none if the node has a better check."""
+    container, stated = slot.container, slot.node.port
+    if container is None or container.health or container.is_job or slot.is_done:
+        return ()
+    if stated and has_client(type(slot.service)):
+        return ()
+    return tuple(port for port in container.ports if not stated or port == stated)
 
 
-async def note_open_ports(slot: NodeSlot) -> None:
-    """Add the ports that answer now to `NodeSlot.open_ports`."""
-    slot.open_ports += [port for port in _silent_ports(slot) if await _answers(slot, port)]
+class PortWatch:
+    """Fills the `NodeSlot.ports` of one node. `faults` counts the faults and exits of the run."""
 
+    def __init__(self, slot: NodeSlot, faults: Callable[[], int]) -> None:
+        self._slot, self._faults = slot, faults
 
-async def watch_ports(slot: NodeSlot) -> None:
-    """Go on noting them: a server may start for long without writing anything."""
-    while _silent_ports(slot):
-        await asyncio.sleep(_LOOK_AGAIN_S)
-        if slot.running:
-            await note_open_ports(slot)
+    async def look_once(self) -> None:
+        """Note which ports are open, and how they answer."""
+        if _ports_of(self._slot):
+            await self._look()
+            await self._ask()
+
+    async def keep_looking(self) -> None:
+        """Go on noting which are open: a server may start for long without writing anything."""
+        while not self._slot.ports.is_settled(_ports_of(self._slot), self._faults()):
+            await asyncio.sleep(_LOOK_AGAIN_S)
+            await self._look()
+
+    async def keep_asking(self) -> None:
+        """Go on noting how they answer. A silent port must not hold up `keep_looking`."""
+        while _ports_of(self._slot):
+            has_asked = await self._ask()
+            await asyncio.sleep(_ASK_AGAIN_S if has_asked else _LOOK_AGAIN_S)
+
+    async def _look(self) -> None:
+        slot, process = self._slot, len(self._slot.incarnations)
+        if slot.running and not slot.paused:
+            seen = {port: await self._answer(port, Answer.ACCEPTS) for port in _ports_of(slot)}
+            if self._still_runs(process):
+                slot.ports.note(seen, process, self._faults())
+
+    async def _ask(self) -> bool:
+        slot, container = self._slot, self._slot.container
+        assert container is not None
+        # A database may take the bytes of a request for a message from its peers.
+        gets_request = not (is_database(container) or container.settings.get("ready"))
+        best = Answer.REPLIES if gets_request else Answer.HANGS_UP
+        asked = [
+            (port, one)
+            for port, one in slot.ports.demanded.items()
+            if one.answer < best and one.requests < _REQUESTS_MAX and slot.running
+        ]
+        for port, one in asked:
+            process = len(slot.incarnations)
+            answer = await self._answer(port, best)
+            if gets_request and answer <= Answer.HANGS_UP:
+                answer = await self._answer(port, Answer.HANGS_UP)
+            if self._still_runs(process):  # a kill hangs up too
+                one.answer, one.requests = max(one.answer, answer), one.requests + 1
+        return bool(asked)
+
+    def _still_runs(self, process: int) -> bool:
+        slot = self._slot
+        is_ending = slot.intent or slot.host.killed_by
+        return slot.running and process == len(slot.incarnations) and not is_ending
+
+    async def _answer(self, port: int, wanted: Answer) -> Answer:
+        return await answer_of(self._slot.node.address, port, wanted, _LEARN_S)
 
 
 async def why_silent(slot: NodeSlot) -> str:
-    """Return which port no longer answers; ``""`` if all do."""
-    for port in slot.open_ports:
-        if not await _answers(slot, port):
-            return f"its port {port} no longer answers"
+    """Return which port answers worse than it did; ``""`` if none does."""
+    for port, one in [*slot.ports.demanded.items()]:
+        wanted = one.answer
+        answer = await answer_of(slot.node.address, port, wanted, _CHECK_S)
+        if answer == wanted:
+            continue
+        if answer == Answer.SERVER_ERROR:
+            return f"its port {port} now answers `GET /` with a server error"
+        if answer >= Answer.ACCEPTS:
+            return f"its port {port} {NO_REPLY}"
+        return f"its port {port} no longer answers"
     return ""

@@ -20,6 +20,7 @@ from cluster.worlds.message_points import MessagePoint
 from cluster.worlds.system import assertions
 from cluster.worlds.system.hosts import SystemHost
 from cluster.worlds.system.log_search import find_matches, first_of_each_error, skip_to
+from cluster.worlds.system.port_history import PortHistory
 
 MATCHES_MAX = 20
 """Lines that are reported of each part of a log; those that a fault excuses hide no later ones."""
@@ -62,7 +63,7 @@ class NodeSlot:
         """Whether it has ended as a job. It is never started again, and never counts as down."""
         self.unhealthy = ("", 0.0)
         """Why its last health check failed, and until when that answer holds."""
-        self.open_ports: list[int] = []
+        self.ports = PortHistory()
         """See `cluster.worlds.system.declared_ports`."""
         self.turn = asyncio.Lock()
         """Held while the node is started or stopped."""
@@ -110,7 +111,7 @@ class NodeSlot:
         """
         if self.container is None:
             return False
-        serves = self.node.port or self.open_ports or has_client(type(self.service))
+        serves = self.node.port or self.ports.last_open or has_client(type(self.service))
         is_checked = self.container.health is not None and not is_first_start
         return self.container.is_job or not (serves or is_checked)
 
@@ -119,7 +120,7 @@ class NodeSlot:
         if self.container is None or self.is_done:
             return False
         has_check = self.container.health or self.container.settings.get("ready")
-        return not (has_check or self.node.port or self.open_ports)
+        return not (has_check or self.node.port or self.ports.demanded)
 
     def serve(self, began_ns: int) -> None:
         """Record a request that succeeded and began at `began_ns`; see `SystemConnection`."""

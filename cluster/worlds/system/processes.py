@@ -20,6 +20,7 @@ from cluster.systems.services import services_of
 from cluster.systems.system import Node, Service, System
 from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost, ZerosLeft
 from cluster.worlds.assertion_writes import VARIABLE
+from cluster.worlds.errors import UNKNOWN_EXIT, unknown_exit
 from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.process.node import error_in, log_tail
 from cluster.worlds.process.timeline import WallTimeline
@@ -57,6 +58,8 @@ class NodeProcesses(WallTimeline):
         """Whether the first start is over; until then, a node that ends fails the run."""
         self._has_load = False
         self._closing = False
+        self._unknown_at_the_end = ""
+        """A node with `UNKNOWN_EXIT` while the run was closing, which must not be interrupted."""
         self._is_cut = False
         self._starting = asyncio.Lock()
         """Held while nodes are started, so that `System.recover` is called once."""
@@ -200,6 +203,12 @@ class NodeProcesses(WallTimeline):
 
     def _ended(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
         slot.running, slot.exit_code = False, exit_code
+        if exit_code == UNKNOWN_EXIT:
+            if self._closing:
+                self._unknown_at_the_end = slot.node.name
+            else:
+                self.fail(unknown_exit(slot.node.name))
+            return
         may_be_job = slot.may_be_job(is_first_start=not self._is_up) and not self._missed_by(slot)
         if exit_code == 0 and not slot.intent and may_be_job:
             if not (slot.service.may_exit or self._is_in_setup(slot, at_ns)):

@@ -16,7 +16,7 @@ from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.log_excerpt import log_excerpt, quoted_log
 from cluster.worlds.process.node import log_tail
 from cluster.worlds.system.calls import CallThread, call
-from cluster.worlds.system.declared_ports import why_silent
+from cluster.worlds.system.declared_ports import NO_REPLY, why_silent
 from cluster.worlds.system.node import NodeSlot
 
 SERVE_S = 0.5
@@ -52,6 +52,15 @@ def grace_ns(limit_ns: int, load_per_core: float, trace: Iterable[Event]) -> int
 
 async def not_ready(system: System, slots: Sequence[NodeSlot]) -> dict[str, str]:
     """Return the nodes that do not serve, with the reason."""
+    reasons = await _reasons(system, slots)
+    if hung := {name: reason for name, reason in reasons.items() if reason.endswith(NO_REPLY)}:
+        # To see that took seconds, in which the others may have come back.
+        others = [slot for slot in slots if slot.node.name in reasons.keys() - hung.keys()]
+        return hung | await _reasons(system, others)
+    return reasons
+
+
+async def _reasons(system: System, slots: Sequence[NodeSlot]) -> dict[str, str]:
     answers = await asyncio.gather(*(_why_not_ready(system, slot) for slot in slots))
     return {slot.node.name: answer for slot, answer in zip(slots, answers, strict=True) if answer}
 

@@ -26,8 +26,9 @@ from cluster.requests import CrashOrder
 from cluster.systems.compose.deployment import containers_of, secrets_of
 from cluster.systems.services import client_nodes, methods_of_stores, services_of, stores_of
 from cluster.systems.system import System, changes_members
+from cluster.trace import Fault, Stopped
 from cluster.worlds.assertion_writes import Write
-from cluster.worlds.errors import WorldFailed
+from cluster.worlds.errors import WorldFailed, unknown_exit
 from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.process.event_loop import ending_nodes
 from cluster.worlds.run_signals import RunSignals
@@ -44,7 +45,7 @@ from cluster.worlds.system.client_programs import (
 )
 from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.system.container_commands import ContainerCommands
-from cluster.worlds.system.declared_ports import note_open_ports, watch_ports
+from cluster.worlds.system.declared_ports import PortWatch
 from cluster.worlds.system.dependencies import FirstStart, first_start_s
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
@@ -150,9 +151,15 @@ class SystemWorld(Recovery):
             self.first_start_ns = self.now_ns() - began_ns
             await call(self._thread, slots[0].service.setup, self._running_nodes(name))
         await asyncio.gather(*(slot.host.settle() for slot in self._slots.values()))
-        for slot in self._slots.values():
-            await note_open_ports(slot)
         self._is_up = True
+        await asyncio.gather(*(watch.look_once() for watch in self._port_watches()))
+
+    def _port_watches(self) -> list[PortWatch]:
+        def faults() -> int:
+            return sum(isinstance(event, Fault | Stopped) for event in self._trace)
+
+        slots = self._slots.values()
+        return [PortWatch(one, faults) for one in slots if one.container and one.container.ports]
 
     async def _first_start(self, slots: Sequence[NodeSlot]) -> None:
         """Prepare and start the nodes of one service, and wait until they are ready."""
@@ -173,9 +180,9 @@ class SystemWorld(Recovery):
             msgspec.structs.force_setattr(event, "at_ns", 0)
         for leadership in self._leaderships.values():
             self.spawn(leadership.watch())
-        for slot in self._slots.values():
-            if slot.container and slot.container.ports:
-                self.spawn(watch_ports(slot))
+        for watch in self._port_watches():
+            self.spawn(watch.keep_looking())
+            self.spawn(watch.keep_asking())
 
     def end_early(self, error: Exception) -> None:
         """End `run` with `error`, unless the run is over: `down` must not be interrupted."""
@@ -198,6 +205,8 @@ class SystemWorld(Recovery):
         self._close_unless_cancelled()
         for slot in self._slots.values():
             self._trace += matches(slot, slot.service.log_errors, partial(self._open_log, slot))
+        if self._unknown_at_the_end:
+            raise unknown_exit(self._unknown_at_the_end)
         readiness.require_foreground(self._slots.values())
 
     def _open_log(self, slot: NodeSlot) -> BinaryIO:
@@ -242,6 +251,10 @@ class SystemWorld(Recovery):
     def unchecked(self) -> list[str]:
         """Return the containers of which nothing tells whether they serve."""
         return [name for name, slot in self._slots.items() if slot.is_unchecked()]
+
+    def setup_ports(self, node: str) -> list[int]:
+        """See `PortHistory.of_setup`."""
+        return self._slots[node].ports.of_setup()
 
     def grace_ns(self, limit_ns: int) -> int:
         """See `nemesis.ready.ReadyChecks`. A time that the system states holds as it is, but any

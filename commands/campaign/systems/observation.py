@@ -20,7 +20,7 @@ from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
 from commands.campaign.systems.plan import SystemPlan, plan_system
-from commands.campaign.systems.stack_notes import UNCHECKED
+from commands.campaign.systems.stack_notes import SETUP_PORTS, UNCHECKED
 from harness.checkers.run.cut_off import Wait
 from harness.checkers.run.late_jobs import ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
@@ -207,6 +207,8 @@ def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
         state[name]["0"][ENDED_LATE] = True
     for name in world.unchecked():
         state[name]["0"][UNCHECKED] = True
+    for name in filter(world.setup_ports, world.nodes):
+        state[name]["0"][SETUP_PORTS] = world.setup_ports(name)
     return state
 
 

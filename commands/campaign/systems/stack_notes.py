@@ -20,6 +20,8 @@ from reports.guarantees import fault_count
 
 UNCHECKED: Final = "unchecked"
 """In the final state of a container of which nothing tells whether it serves."""
+SETUP_PORTS: Final = "setup_ports"
+"""There too: its ports that were open, but did not have to answer after the faults."""
 
 
 def limits_of(system: System, asked: Collection[str], state: Mapping[str, Any]) -> Iterator[str]:
@@ -30,6 +32,12 @@ def limits_of(system: System, asked: Collection[str], state: Mapping[str, Any]) 
             f"nothing but exits and logs was checked of {', '.join(silent)}; "
             "a healthcheck or a declared port would show whether a service works again"
         )
+    for node in state:
+        for port in state[node]["0"].get(SETUP_PORTS, ()):
+            yield (
+                f"port {port} of {node} was not checked, because it seemed to be open only for a "
+                "setup; if it must stay open, add a healthcheck"
+            )
     if not asked:  # test commands may go anywhere
         return
     reached = [node for nodes in stores_of(system).values() for node in nodes]

@@ -1,0 +1,68 @@
+"""Tells the ports on which a container serves from those that are open only in its setup. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from enum import IntEnum, auto
+
+import msgspec
+
+
+class Answer(IntEnum):
+    """What a port does with a connection, the worst first."""
+
+    CLOSED = auto()
+    UNREACHABLE = auto()
+    ACCEPTS = auto()
+    """The kernel does that even for a program that hangs."""
+    HANGS_UP = auto()
+    SERVER_ERROR = auto()
+    REPLIES = auto()
+
+
+class OpenPort(msgspec.Struct):
+    """The process that first opened a port, the faults until then, and its best answer."""
+
+    process: int
+    faults: int
+    answer: Answer = Answer.ACCEPTS
+    requests: int = 0
+
+
+class PortHistory:
+    """The declared ports of one node."""
+
+    def __init__(self) -> None:
+        self.demanded: dict[int, OpenPort] = {}
+        """Those that must answer after the faults."""
+        self.last_open: dict[int, int] = {}
+        """Port -> the newest process that had it open."""
+
+    def note(self, seen: Mapping[int, Answer], process: int, faults: int) -> None:
+        """Take one look at a running `process`, after so many `faults` and exits in the run.
+
+        A port belonged to the setup if the process closes it without a fault, or goes on to one
+        that was never open. So does a further port that only a restart opens.
+        """
+        opened = [port for port in seen if seen[port] >= Answer.ACCEPTS]
+        goes_on = any(port not in self.last_open for port in opened)
+        of_setup = [
+            port
+            for port, one in self.demanded.items()
+            if seen.get(port) == Answer.CLOSED and self.last_open[port] == process
+            if goes_on or one.faults == faults
+        ]
+        for port in of_setup:
+            del self.demanded[port]
+        if of_setup or all(one.process == process for one in self.demanded.values()):
+            for port in opened:
+                self.demanded.setdefault(port, OpenPort(process, faults))
+        self.last_open |= dict.fromkeys(opened, process)
+
+    def of_setup(self) -> list[int]:
+        """Return the ports that were open, but need not answer after the faults."""
+        return sorted(self.last_open.keys() - self.demanded.keys())
+
+    def is_settled(self, ports: Iterable[int], faults: int) -> bool:
+        """Return whether no further look can change what is demanded of `ports`."""
+        return all(port in self.demanded and self.demanded[port].faults < faults for port in ports)

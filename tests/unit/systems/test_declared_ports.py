@@ -1,0 +1,81 @@
+"""Which declared ports must answer after the faults, and what counts as an answer."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import closing
+from types import SimpleNamespace
+
+import pytest
+
+from cluster.systems.compose.deployment import Container
+from cluster.worlds.system import declared_ports
+from cluster.worlds.system.node import NodeSlot
+from cluster.worlds.system.port_history import Answer, PortHistory
+
+OK, ERROR = b"HTTP/1.0 200 OK\r\n\r\n", b"HTTP/1.0 502 Bad Gateway\r\n\r\n"
+
+
+@pytest.mark.parametrize(
+    ("looks", "demanded"),
+    [
+        pytest.param([(1, 0, {80, 81}), (1, 0, {80})], {80}, id="closed without a fault"),
+        pytest.param([(1, 0, {81}), (1, 1, set()), (1, 1, {80})], {80}, id="goes on to another"),
+        pytest.param([(1, 0, {81}), (2, 1, {81}), (2, 1, {80})], {80}, id="setup begins anew"),
+        pytest.param([(1, 0, {80}), (2, 1, {81})], {80}, id="stuck in a recovery"),
+        pytest.param([(1, 0, {80, 81}), (1, 1, {80})], {80, 81}, id="closed after a fault"),
+        pytest.param([(1, 0, {80}), (2, 1, {80}), (2, 1, set())], {80}, id="back only briefly"),
+        pytest.param([(1, 0, {80}), (1, 0, set()), (1, 0, {80})], {80}, id="opened again"),
+        pytest.param([(1, 0, set()), (2, 1, {80})], {80}, id="killed before it listened"),
+    ],
+)
+def test_only_the_ports_of_a_setup_may_stay_closed(looks, demanded):
+    """Each look has the number of the process, the faults so far, and the open ports."""
+    history = PortHistory()
+    for process, faults, opened in looks:
+        seen = {port: Answer.ACCEPTS if port in opened else Answer.CLOSED for port in (80, 81)}
+        history.note(seen, process, faults)
+
+    assert history.demanded.keys() == demanded
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "reason"),
+    [
+        (OK, OK, ""),
+        (ERROR, ERROR, ""),
+        ("reads", "reads", ""),
+        ("hangs", "hangs", ""),
+        (OK, ERROR, "now answers `GET /` with a server error"),
+        (OK, b"", "accepts connections, but no longer replies"),
+        (OK, "reads", "accepts connections, but no longer replies"),
+        ("reads", "hangs", "accepts connections, but no longer replies"),
+    ],
+)
+def test_a_port_must_answer_as_well_as_it_did(monkeypatch, before, after, reason):
+    """A server that only reads closes a connection when its client does."""
+    monkeypatch.setattr(declared_ports, "_LEARN_S", 0.3)
+    monkeypatch.setattr(declared_ports, "_CHECK_S", 0.3)
+    does = [before]
+
+    async def serve(reader, writer):
+        with closing(writer):
+            if does[-1] == "hangs":
+                await asyncio.Event().wait()
+            elif does[-1] == "reads":
+                await reader.read()
+            elif await reader.read(1000):
+                writer.write(does[-1])
+
+    async def why_silent():
+        with closing(await asyncio.start_server(serve, "127.0.0.1")) as server:
+            port = server.sockets[0].getsockname()[1]
+            app = Container(image="app", image_id="", command=("app",), names=(), ports=(port,))
+            node = SimpleNamespace(address="127.0.0.1", port=0)
+            slot = NodeSlot(node, None, SimpleNamespace(killed_by=None), app)
+            slot.running = True
+            await declared_ports.PortWatch(slot, lambda: 0).look_once()
+            does.append(after)
+            return (await declared_ports.why_silent(slot)).removeprefix(f"its port {port} ")
+
+    assert asyncio.run(why_silent()) == reason
