@@ -35,7 +35,7 @@ from harness.history.operation import Operation
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import MS_NS, Faults
-from nemesis.episodes.message_steps import LearnedMessages, is_enough
+from nemesis.episodes.message_steps import SAMPLE_MIN, LearnedMessages, is_enough
 from nemesis.episodes.reference_steps import ReferenceSteps
 from nemesis.episodes.refusals import Refusals, Refused
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
@@ -309,6 +309,8 @@ class _Runner:
         try:
             while not is_enough(sample) and self._world.now_ns() < end_ns:
                 sample += await world.sample_messages(nodes, SAMPLE_NS)
+                if len(sample) >= SAMPLE_MIN and not self._faults.elsewhere:
+                    break  # only a service among others gets a crash for every kind
         except WorldFailed as failure:
             self._saw(f"no message can be seen: {failure}", "messages not watched")
         self._messages.see(sample)
