@@ -57,9 +57,10 @@ _USER_FACTS: Final = 3
 _FACT: Final = re.compile(r"\{(\w+)(?::([^{}]*))?\}")
 
 
-def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
+def guarantees(results: Iterable[Mapping[str, Any]], causes: Sequence[str] = ()) -> list[Guarantee]:
     """Return what the valid ones among runs or searches proved together; nothing if one
-    is invalid. A promise that an accepted cause has broken is left out.
+    is invalid. A promise that an accepted cause has broken is left out, and so is that of any of
+    `causes`: the signatures of bugs that these runs may have missed.
     """
     runs = [RunResult.of(one) for one in results]
     if any(run.valid is False for run in runs):
@@ -68,6 +69,7 @@ def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
     broken |= {name for run in runs for name, one in run.checkers.items() if one.valid is False}
     runs = [run for run in runs if run.valid is True]
     checkers = {name: one for run in runs for name, one in run.checkers.items() if not one.same_as}
+    broken |= {name for name in checkers for cause in causes if cause.startswith(f"{name}: ")}
     checkers = {name: one for name, one in checkers.items() if name not in broken}
     totals = _totals(runs)
     crashes = " and ".join(_counted(totals, _CRASHES))

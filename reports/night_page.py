@@ -98,8 +98,8 @@ def render_night(view: NightView, folder: Path) -> str:
         tones=_TONES,
         time=_time,
         code=code_version.environment()["code"],
-        proved=_proved(*view.rows) if set(view.counts) == {"passed"} else [],
-        guarantees=_proved,
+        proved=_proved(view, *view.rows) if set(view.counts) == {"passed"} else [],
+        guarantees=partial(_proved, view),
         verdict_of=verdict_of,
         unexpected=_unexpected,
         unexplained=partial(_unexplained, view),
@@ -124,8 +124,11 @@ def _link(path: Path, folder: Path) -> str:
     return str(within) if (folder / within).exists() else address
 
 
-def _proved(*rows: NightRow) -> list[Guarantee]:
-    return guarantees(details(run).results for row in rows for run in row.runs if run.valid is True)
+def _proved(view: NightView, *rows: NightRow) -> list[Guarantee]:
+    entries = {row.name for row in rows if row.expect != "invalid"}
+    causes = [one.signature for one in view.causes if one.entry in entries and one.state != "fixed"]
+    valid = [details(run).results for row in rows for run in row.runs if run.valid is True]
+    return guarantees(valid, causes)
 
 
 def _unexpected(row: NightRow) -> list[RunLine]:
@@ -225,7 +228,7 @@ def render_summary(view: NightView, index: Path, *, is_portable: bool = True) ->
             f"  {row.grade.upper() if row.grade != 'passed' else 'passed':<10}  "
             f"{name:<{width}}  {_time(row.wall_s):>8}  {words}{marks}"
         )
-        below = guarantee_table(_proved(row)) if row.grade == "passed" else []
+        below = guarantee_table(_proved(view, row)) if row.grade == "passed" else []
         for run in _unexplained(view, row):
             below += textwrap.wrap(details(run).finding, 86, break_on_hyphens=False)
             here = as_called(details(run).results.command or run.command)

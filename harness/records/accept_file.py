@@ -34,7 +34,8 @@ class AcceptFile:
             if not path.parent.is_dir():
                 raise UserMistake(f"--accept: there is no folder {path.parent}") from None
             if not head:
-                raise UserMistake(f"--accept: {path} is missing; --accept-all writes it") from None
+                advice = "--accept-all writes it, or begin with an empty file"
+                raise UserMistake(f"--accept: {path} is missing; {advice}") from None
             text = head
         except OSError as error:
             raise UserMistake(f"--accept: {path} cannot be read: {error.strerror}") from None

@@ -125,6 +125,20 @@ def test_the_summary_says_why_an_accepted_cause_is_new(tmp_path):
     assert "It was accepted, but" in whole_night(tmp_path, 2, TORN).summary.read_text()
 
 
+@pytest.mark.parametrize(("checker", "has_tick"), [("errors", True), ("counter", False)])
+def test_a_promise_with_an_accepted_cause_has_no_tick(tmp_path, checker, has_tick):
+    """Tonight's run has missed the bug, which is still there."""
+    run = Store(tmp_path).create("set", "t")
+    run.write_scenario('workload = "set"\n')
+    checkers = {"counter": {"valid": True}}
+    run.write_results({"valid": True, "checkers": checkers, "facts": {"counter_reads": 9}})
+    whole_night(tmp_path, 1, SeenCause(signature=f"{checker}: rule", is_accepted=True))
+    night = whole_night(tmp_path, 2)
+
+    for file in (night.index, night.summary):
+        assert ("reads of the counter matched" in file.read_text()) is has_tick
+
+
 def test_a_damaged_memory_is_refused(tmp_path):
     """Going on without it could turn a night green."""
     whole_night(tmp_path, 1, TORN)
