@@ -144,6 +144,8 @@ class NodeProcesses(WallTimeline):
         async with slot.turn:
             if slot.running or self._closing or (changes.get("by_itself") and slot.intent):
                 return
+            if slot.exit_code == UNKNOWN_EXIT:
+                return  # the run is failing, and a start would wait for Docker again
             if slot.is_out:
                 return  # it was removed while this start was waiting
             slot.starved = self._is_up and not slot.served
