@@ -46,13 +46,14 @@ def workload(options: Mapping[str, Any]) -> Workload:
     names = sorted(templates[template])
     every = [f"{folder}/{name}" for folder in templates for name in templates[folder]]
     client = _Commands(template, templates[template], options["last"], options["timeouts"])
+    exit_codes = ExitCodes(template, every, named(names, *LAST), is_calm=options["is_calm"])
     return Workload(
         name=TEST_COMMANDS,
         client=client,
         generator=drawn_load(names, options["singleton"], options["threads"]),
         outlasts_healing=True,
         final_generator=once(client.last),
-        checkers=(ExitCodes(template, every, named(names, *LAST)), Stats(may_fail=(*names,))),
+        checkers=(exit_codes, Stats(may_fail=(*names,))),
         options={name: options[name] for name in OPTIONS},
     )
 

@@ -53,6 +53,7 @@ from harness.scenario import (
     CONCURRENCY_MAX,
     FIRST_RULES,
     NEWEST_RULES,
+    NO_NEMESIS,
     PROFILE,
     SECONDS_MAX,
     TRIAL,
@@ -426,7 +427,8 @@ def _command_load(
     entry, threads = WORKLOADS[TEST_COMMANDS], scenario.concurrency
     given = {"templates": templates_of(system), "timeouts": timeouts, "threads": threads}
     drawn = entry.swarm(tape.stream("plan"), {**scenario.options, **given})
-    workload = entry.make(drawn | given)
+    is_calm = scenario.nemesis == [NO_NEMESIS] and not scenario.faults
+    workload = entry.make(drawn | given | {"is_calm": is_calm})
     checkers = (*workload.checkers, *node_checkers(limits, may_exit=all_may_exit(system)))
     workload = msgspec.structs.replace(workload, checkers=checkers)
     return _Load(workload=workload, threads=threads + 1, drawn=drawn, promises={}, aside=())

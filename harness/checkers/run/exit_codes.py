@@ -2,7 +2,8 @@
 
 An operation has the name of its command, and its completion the exit code, unless the command did
 not begin or the run killed it. A pass needs a command that ended between the first fault and the
-healing, and the last command of the run if there is one.
+healing, and the last command of the run if there is one. In a run that is meant to have no faults,
+any command of the load that ends will do.
 """
 
 from collections import Counter
@@ -22,6 +23,7 @@ EXIT_CODE: Final = "exit_code"
 TOO_SLOW: Final = "it did not end in time; raise final_timeout_s"
 """The error of a command that was killed although no fault was left."""
 
+_OF_THE_LOAD: Final = ("parallel_driver_", "serial_driver_", "singleton_driver_", "anytime_")
 _NO_FAULTS: Final = ("heal", "resume", "disk-heal", "clock-right", "dropped", "cut-clients")
 """The last one cuts off this machine, where no command runs."""
 
@@ -40,9 +42,12 @@ class ExitCodes:
         ),
     )
 
-    def __init__(self, template: str, every: Collection[str], last: Collection[str]) -> None:
+    def __init__(
+        self, template: str, every: Collection[str], last: Collection[str], *, is_calm: bool = False
+    ) -> None:
         """`every` command is given as ``template/name``; one of the names in `last` must end."""
         self._template, self._every, self._last = template, every, last
+        self._is_calm = is_calm
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`. The fact ``commands_ended`` has a count for every command."""
@@ -69,7 +74,10 @@ class ExitCodes:
         return concluded(self.name, facts, [self._finding(one, run) for one in wrong], idle=idle)
 
     def _why_no_pass(self, done: Collection[Operation], tested: int) -> str:
-        if not tested:
+        if self._is_calm:
+            if not any(one.type == "ok" and one.f.startswith(_OF_THE_LOAD) for one in done):
+                return "no driver ended: the run needs a --time-limit that is longer than one takes"
+        elif not tested:
             return (
                 "no test command ended under faults: the run needs faults, "
                 "and a --time-limit that is longer than a driver takes"

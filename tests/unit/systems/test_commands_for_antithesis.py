@@ -32,6 +32,7 @@ from workloads import antithesis
 MS = 1_000_000
 BOX = Container(image="box", image_id="1", command=("run",), names=("box",))
 PAUSE = FaultEntry(f="pause", when=At(time_s=0.5), targets=["db"])
+RESUME = replace(PAUSE, f="resume")
 QUICK, ENDLESS = (250, 0), (10**9, 0)
 """Milliseconds and exit code."""
 
@@ -175,7 +176,8 @@ def test_an_exit_code_of_any_kind_is_a_finding(kind):
 @pytest.mark.parametrize(
     ("script", "faults", "reason"),
     [
-        ({"parallel_driver_a": QUICK}, [], "no test command ended under faults"),
+        ({"parallel_driver_a": QUICK}, [RESUME], "no test command ended under faults"),
+        ({"first_a": QUICK, "serial_driver_a": ENDLESS, "eventually_a": QUICK}, [], "no driver"),
         ({"singleton_driver_a": QUICK, "finally_a": QUICK}, [PAUSE], "no test command ended"),
         ({"singleton_driver_a": (4000, 0)}, [PAUSE], "no test command ended"),
         ({"serial_driver_a": ENDLESS, "eventually_a": QUICK}, [PAUSE], "no test command ended"),
@@ -195,6 +197,13 @@ def test_a_run_that_proves_nothing_is_unknown(script, faults, reason):
 
     assert verdict.valid == "unknown"
     assert reason in verdict.evidence[0]["what"]
+
+
+def test_a_run_that_is_meant_to_have_no_faults_can_pass():
+    """So does every other workload with ``--nemesis none``."""
+    script = {"parallel_driver_a": QUICK, "anytime_a": ENDLESS, "eventually_a": QUICK}
+
+    assert run(script, faults=[])[0].valid is True
 
 
 @pytest.mark.parametrize(("last", "end"), [("eventually_a", "info"), ("finally_a", "ok")])
