@@ -27,6 +27,7 @@ class OpenPort(msgspec.Struct):
     faults: int
     answer: Answer = Answer.ACCEPTS
     requests: int = 0
+    may_be_of_setup: bool = False
 
 
 class PortHistory:
@@ -42,16 +43,17 @@ class PortHistory:
         """Take one look at a running `process`, after so many `faults` and exits in the run.
 
         A port belonged to the setup if the process closes it without a fault, or goes on to one
-        that was never open. So does a further port that only a restart opens.
+        that was never open. So does a further port that only a restart opens. But a node that
+        closes its last port has stopped serving, until it opens another.
         """
         opened = [port for port in seen if seen[port] >= Answer.ACCEPTS]
         goes_on = any(port not in self.last_open for port in opened)
-        of_setup = [
-            port
-            for port, one in self.demanded.items()
-            if seen.get(port) == Answer.CLOSED and self.last_open[port] == process
-            if goes_on or one.faults == faults
-        ]
+        for port, one in self.demanded.items():
+            if port in opened:
+                one.may_be_of_setup = False
+            elif seen.get(port) == Answer.CLOSED and self.last_open[port] == process:
+                one.may_be_of_setup |= goes_on or one.faults == faults
+        of_setup = [port for port, one in self.demanded.items() if opened and one.may_be_of_setup]
         for port in of_setup:
             del self.demanded[port]
         if of_setup or all(one.process == process for one in self.demanded.values()):

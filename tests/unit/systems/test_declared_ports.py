@@ -27,6 +27,8 @@ OK, ERROR = b"HTTP/1.0 200 OK\r\n\r\n", b"HTTP/1.0 502 Bad Gateway\r\n\r\n"
         pytest.param([(1, 0, {80}), (2, 1, {80}), (2, 1, set())], {80}, id="back only briefly"),
         pytest.param([(1, 0, {80}), (1, 0, set()), (1, 0, {80})], {80}, id="opened again"),
         pytest.param([(1, 0, set()), (2, 1, {80})], {80}, id="killed before it listened"),
+        pytest.param([(1, 0, {80}), (1, 0, set())], {80}, id="closed its last port"),
+        pytest.param([(1, 0, {81}), (1, 0, set()), (2, 1, {80})], {80}, id="killed in between"),
     ],
 )
 def test_only_the_ports_of_a_setup_may_stay_closed(looks, demanded):
