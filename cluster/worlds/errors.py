@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 UNKNOWN_EXIT = -1000
-"""In place of an exit code that Docker has not told. Whoever gets it fails with `unknown_exit`."""
+"""Stands for an exit code that Docker did not report. Callers then raise `unknown_exit`."""
 
 
 class WorldFailed(Exception):

@@ -382,7 +382,7 @@ def _run_entry(
 
 
 def _start(process: Any) -> None:
-    """Start the process with Ctrl-C held back, or one during its imports prints a traceback."""
+    """Start the process with SIGINT blocked. Ctrl-C during its imports would print a traceback."""
     resource_tracker.ensure_running()  # its first start would unblock the signal
     before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
     try:
