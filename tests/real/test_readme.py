@@ -46,7 +46,8 @@ def test_the_public_bug_is_found_as_shown(
     code = main([*command.split(), "--quiet"])
 
     def steady(text: str) -> str:
-        return re.sub(r"[\d.]+ s\b|\d{8}T[\d.]+Z|\.\.\.|\S*reprise(?= )", "", text)
+        # A folder's name ends with a number if another worker has stored its seed first.
+        return re.sub(r"[\d.]+ s\b|\d{8}T[\d.]+Z(-\d+)?|\.\.\.|\S*reprise(?= )", "", text)
 
     assert steady(capsys.readouterr().out.replace(f"{tmp_path}/", "")) == steady(
         shown_after(command)
