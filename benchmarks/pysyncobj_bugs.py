@@ -1,7 +1,7 @@
-"""Two bugs of PySyncObj 0.3.17, shown with the library alone: messages are handed from node to
+"""Three bugs of PySyncObj 0.3.17, shown with the library alone: messages are handed from node to
 node.
 
-docs/shipped-systems.md explains the first, and benchmarks/README.md the second.
+docs/shipped-systems.md explains the first two, and benchmarks/README.md the third.
 
     python benchmarks/pysyncobj_bugs.py
 """
@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pysyncobj import SyncObj, SyncObjConf
+from pysyncobj import FAIL_REASON, SyncObj, SyncObjConf
 from pysyncobj.node import Node
 from pysyncobj.transport import Transport
 
@@ -48,6 +48,37 @@ def catch_up(entry_bytes: int) -> str:
     return f"{follower._getRaftLogSize()} of {leader._getRaftLogSize()}"
 
 
+def depose(*, has_snapshot: bool) -> str:
+    """Let a leader that is cut off take a write, and return its answer once it follows another."""
+    sent: list[tuple[Node, Any]] = []
+    new, old = make(LEADER, FOLLOWER, sent), make(FOLLOWER, LEADER, sent)
+    errors: list[int] = []
+    old._SyncObj__raftCurrentTerm = 1
+    old._SyncObj__onBecomeLeader()
+    old._applyCommand(NO_OP, lambda _, error: errors.append(error))
+    old._checkCommandsToApply()
+    # With a third node, the new leader has committed other entries at these indexes.
+    for index in range(2, 10):
+        new._SyncObj__raftLog.add(NO_OP, index, 2)
+    new._SyncObj__raftCommitIndex = new._SyncObj__raftLastApplied = 9
+    if has_snapshot:
+        new.forceLogCompaction()
+        new._SyncObj__tryLogCompaction()  # writes the snapshot
+        new._SyncObj__tryLogCompaction()  # shortens the log
+    new._SyncObj__raftCurrentTerm = 2
+    new._SyncObj__connectedNodes.add(FOLLOWER)
+    new._SyncObj__onBecomeLeader()
+    for _ in range(HEARTBEATS):
+        while sent:
+            to, message = sent.pop(0)
+            node, source = (old, LEADER) if to == FOLLOWER else (new, FOLLOWER)
+            node._SyncObj__onMessageReceived(source, message)
+            node._SyncObj__applyLogEntries()
+        new._SyncObj__sendAppendEntries()
+    (error,) = errors
+    return "acknowledged" if error == FAIL_REASON.SUCCESS else "refused"
+
+
 def send_again() -> list[int]:
     """Send three entries, then the first again; return the length of the follower's log after each
     message.
@@ -73,6 +104,11 @@ def main() -> None:
         print(
             f"entries of {size} bytes: the follower has {catch_up(size)} after {HEARTBEATS} "
             "heartbeats"
+        )
+    for has_snapshot in (False, True):
+        print(
+            f"a deposed leader gets {'a snapshot' if has_snapshot else 'entries'}: "
+            f"the write that only it had is {depose(has_snapshot=has_snapshot)}"
         )
     print("a batch is sent again: the follower had {} entries, and has {}".format(*send_again()))
 
