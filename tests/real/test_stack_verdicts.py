@@ -101,7 +101,29 @@ def test_a_port_that_only_accepts_fails_and_one_of_a_setup_is_not_demanded(verdi
     assert said.startswith("INVALID"), said
     assert "its port 6379 accepts connections, but no longer replies" in said
     assert "more like it" not in said
-    assert "port 7000 of slow was not checked" in said
+
+
+@pytest.mark.parametrize(
+    ("seconds", "start", "advice"),
+    [
+        (1.6, "UNKNOWN", "app closed its port 7000 under load"),
+        (4, "INVALID", "name another: `x-reprise: {port: 6379}`"),
+    ],
+    ids=["by itself", "at a kill"],
+)
+def test_a_port_that_closes_is_no_pass_until_the_file_names_another(
+    verdict, seconds, start, advice
+):
+    """Port 7000 is open for some seconds of the first start."""
+    setup = f"mkdir /lock && {{ {SERVER} --port 7000 & sleep {seconds}; kill $$!; }}"
+    app = {"command": ["sh", "-c", f"{setup}; exec {SERVER}"], "expose": [6379, 7000]}
+
+    said = verdict("a", "app", a=SAFE, app=app)
+    advised = verdict("a", "app", a=SAFE, app=app | {"x-reprise": {"port": 6379}})
+
+    assert said.startswith(start), said
+    assert advice in said
+    assert advised.startswith("VALID"), advised
 
 
 def test_two_stores_that_are_taken_for_one_get_the_line_that_separates_them(verdict):

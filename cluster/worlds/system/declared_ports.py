@@ -138,5 +138,12 @@ async def why_silent(slot: NodeSlot) -> str:
             return f"its port {port} now answers `GET /` with a server error"
         if answer >= Answer.ACCEPTS:
             return f"its port {port} {NO_REPLY}"
-        return f"its port {port} no longer answers"
+        return f"its port {port} no longer answers{_hint_for_setup(slot, port)}"
+    return ""
+
+
+def _hint_for_setup(slot: NodeSlot, closed: int) -> str:
+    """From outside, a setup that ends after a fault looks like a port that the fault has broken."""
+    if others := slot.ports.last_open.keys() - {closed}:
+        return f" (if it is only for a setup, name another: `x-reprise: {{port: {min(others)}}}`)"
     return ""

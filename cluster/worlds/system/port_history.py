@@ -38,12 +38,13 @@ class PortHistory:
         """Those that must answer after the faults."""
         self.last_open: dict[int, int] = {}
         """Port -> the newest process that had it open."""
+        self._given_up: set[int] = set()
 
     def note(self, seen: Mapping[int, Answer], process: int, faults: int) -> None:
         """Take one look at a running `process`, after so many `faults` and exits in the run.
 
-        A port belonged to the setup if the process closes it without a fault, or goes on to one
-        that was never open. So does a further port that only a restart opens. But a node that
+        A port may belong to the setup if the process closes it without a fault, or goes on to one
+        that was never open. So may a further port that only a restart opens. But a node that
         closes its last port has stopped serving, until it opens another.
         """
         opened = [port for port in seen if seen[port] >= Answer.ACCEPTS]
@@ -56,14 +57,19 @@ class PortHistory:
         of_setup = [port for port, one in self.demanded.items() if opened and one.may_be_of_setup]
         for port in of_setup:
             del self.demanded[port]
+            self._given_up.add(port)
         if of_setup or all(one.process == process for one in self.demanded.values()):
             for port in opened:
                 self.demanded.setdefault(port, OpenPort(process, faults))
         self.last_open |= dict.fromkeys(opened, process)
 
-    def of_setup(self) -> list[int]:
-        """Return the ports that were open, but need not answer after the faults."""
-        return sorted(self.last_open.keys() - self.demanded.keys())
+    def closed(self) -> list[int]:
+        """Return the ports that the node has closed by itself, after a setup or for a bug."""
+        return sorted(self._given_up - self.demanded.keys())
+
+    def of_restarts(self) -> list[int]:
+        """Return the further ports that only a restart has opened, and that need not answer."""
+        return sorted(self.last_open.keys() - self.demanded.keys() - self._given_up)
 
     def is_settled(self, ports: Iterable[int], faults: int) -> bool:
         """Return whether no further look can change what is demanded of `ports`."""

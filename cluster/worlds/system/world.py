@@ -50,6 +50,7 @@ from cluster.worlds.system.dependencies import FirstStart, first_start_s
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
 from cluster.worlds.system.node import NodeSlot, matches
+from cluster.worlds.system.port_history import PortHistory
 from cluster.worlds.system.preparation import make_slots, prepare
 from cluster.worlds.system.programs import program_versions, service_versions
 from cluster.worlds.system.recovery import Recovery
@@ -252,9 +253,9 @@ class SystemWorld(Recovery):
         """Return the containers of which nothing tells whether they serve."""
         return [name for name, slot in self._slots.items() if slot.is_unchecked()]
 
-    def setup_ports(self, node: str) -> list[int]:
-        """See `PortHistory.of_setup`."""
-        return self._slots[node].ports.of_setup()
+    def port_history(self, node: str) -> PortHistory:
+        """Return what was seen of the ports that a container declares."""
+        return self._slots[node].ports
 
     def grace_ns(self, limit_ns: int) -> int:
         """See `nemesis.ready.ReadyChecks`. A time that the system states holds as it is, but any

@@ -22,7 +22,7 @@ from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
 from commands.campaign.systems.plan import SystemPlan, plan_system
 from commands.campaign.systems.stack_notes import SETUP_PORTS, UNCHECKED
 from harness.checkers.run.cut_off import Wait
-from harness.checkers.run.late_jobs import ENDED_LATE
+from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
@@ -207,8 +207,11 @@ def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
         state[name]["0"][ENDED_LATE] = True
     for name in world.unchecked():
         state[name]["0"][UNCHECKED] = True
-    for name in filter(world.setup_ports, world.nodes):
-        state[name]["0"][SETUP_PORTS] = world.setup_ports(name)
+    for name in world.nodes:
+        if ports := world.port_history(name).closed():
+            state[name]["0"][CLOSED_PORTS] = ports
+        if ports := world.port_history(name).of_restarts():
+            state[name]["0"][SETUP_PORTS] = ports
     return state
 
 

@@ -21,7 +21,7 @@ from reports.guarantees import fault_count
 UNCHECKED: Final = "unchecked"
 """In the final state of a container of which nothing tells whether it serves."""
 SETUP_PORTS: Final = "setup_ports"
-"""There too: its ports that were open, but did not have to answer after the faults."""
+"""There too: its ports that only a restart opened, and that did not have to answer."""
 
 
 def limits_of(system: System, asked: Collection[str], state: Mapping[str, Any]) -> Iterator[str]:
@@ -35,8 +35,8 @@ def limits_of(system: System, asked: Collection[str], state: Mapping[str, Any]) 
     for node in state:
         for port in state[node]["0"].get(SETUP_PORTS, ()):
             yield (
-                f"port {port} of {node} was not checked, because it seemed to be open only for a "
-                "setup; if it must stay open, add a healthcheck"
+                f"port {port} of {node} was not checked, because only a restart opened it; "
+                "if it must stay open, add a healthcheck"
             )
     if not asked:  # test commands may go anywhere
         return

@@ -1,29 +1,41 @@
-"""Checks that no container has left the run unnoticed.
+"""Checks that no container has stopped serving unnoticed.
 
-One that offers no port may end with exit code 0 under load. Only its user can tell whether it is a
-slow job, or a server that has given up.
+One that offers no port may end with exit code 0 under load, and one with several may close one of
+them. Only its user can tell whether that was a job or a setup, or a server that has given up.
 """
 
+from collections.abc import Iterator
+
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import untested
+from harness.checkers.evidence import obstructed
 from harness.checkers.traits import Traits
 
 ENDED_LATE = "ended_late"
-"""In the final state of such a node."""
+"""In the final state of a node that has ended so."""
+CLOSED_PORTS = "closed_ports"
+"""There too: the ports that a node has closed by itself."""
 
 
 class LateJobs:
-    """Returns unknown if a container has ended like a job, but after the load began."""
+    """Returns unknown if a container has ended like a job, or closed a port, under load."""
 
     name = "jobs"
     traits = Traits(promise="none", time_may_settle=False)
 
     def check(self, run: Run) -> Verdict:
-        late = [node for node, groups in run.final_state.items() if ENDED_LATE in groups["0"]]
-        if not late:
-            return Verdict(valid=True)
-        what = (
+        what = "; ".join(_doubts(run))
+        return obstructed(self.name, {}, what) if what else Verdict(valid=True)
+
+
+def _doubts(run: Run) -> Iterator[str]:
+    if late := [node for node, groups in run.final_state.items() if ENDED_LATE in groups["0"]]:
+        yield (
             f"{', '.join(late)} ended with exit code 0 under load; that is a bug of a server, "
             "and a job needs `x-reprise: {job: true}`, or may_exit if it must run under load"
         )
-        return untested(self.name, {}, what)
+    for node, groups in run.final_state.items():
+        for port in groups["0"].get(CLOSED_PORTS, ()):
+            yield (
+                f"{node} closed its port {port} under load; that is a bug of a server, and after a "
+                "setup it needs a healthcheck, or `x-reprise: {port: N}` with the port that stays"
+            )

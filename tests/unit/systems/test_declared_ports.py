@@ -12,6 +12,7 @@ from cluster.systems.compose.deployment import Container
 from cluster.worlds.system import declared_ports
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.port_history import Answer, PortHistory
+from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE, LateJobs
 
 OK, ERROR = b"HTTP/1.0 200 OK\r\n\r\n", b"HTTP/1.0 502 Bad Gateway\r\n\r\n"
 
@@ -33,12 +34,40 @@ OK, ERROR = b"HTTP/1.0 200 OK\r\n\r\n", b"HTTP/1.0 502 Bad Gateway\r\n\r\n"
 )
 def test_only_the_ports_of_a_setup_may_stay_closed(looks, demanded):
     """Each look has the number of the process, the faults so far, and the open ports."""
+    assert history_of(looks).demanded.keys() == demanded
+
+
+def history_of(looks):
     history = PortHistory()
     for process, faults, opened in looks:
         seen = {port: Answer.ACCEPTS if port in opened else Answer.CLOSED for port in (80, 81)}
         history.note(seen, process, faults)
+    return history
 
-    assert history.demanded.keys() == demanded
+
+@pytest.mark.parametrize(
+    ("looks", "closed", "of_restarts"),
+    [
+        ([(1, 0, {80, 81}), (1, 0, {80})], [81], []),
+        ([(1, 0, {80, 81}), (1, 0, {80}), (2, 1, {80, 81})], [81], []),
+        ([(1, 0, {80, 81}), (1, 0, {80}), (1, 0, {80, 81})], [], []),
+        ([(1, 0, {80}), (2, 1, {81}), (2, 1, {80})], [], [81]),
+    ],
+)
+def test_a_closed_port_is_remembered_until_its_process_opens_it_again(looks, closed, of_restarts):
+    """A restart must not cure it."""
+    history = history_of(looks)
+
+    assert (history.closed(), history.of_restarts()) == (closed, of_restarts)
+
+
+@pytest.mark.parametrize("state", [{CLOSED_PORTS: [81]}, {ENDED_LATE: True}])
+def test_one_run_in_which_a_server_may_have_given_up_keeps_a_search_from_passing(state):
+    """It may give up only in rare seeds."""
+    verdict = LateJobs().check(SimpleNamespace(final_state={"app": {"0": state}}))
+
+    assert verdict.valid == "unknown"
+    assert verdict.evidence[0]["blocks_pass"]
 
 
 @pytest.mark.parametrize(
