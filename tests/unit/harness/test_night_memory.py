@@ -264,3 +264,15 @@ def test_the_cause_of_an_exploration_is_fixed_by_an_edit_of_its_script(tmp_path)
         found.append((code, [cause["state"] for cause in results["causes"]]))
 
     assert found == [(1, ["new"]), (0, ["fixed"])]
+
+
+@pytest.mark.parametrize("thin", [{}, {"missing": ["pause"], "budget": "2m"}])
+def test_the_headline_of_a_night_names_a_thin_search(tmp_path, thin):
+    """The reader of a green night may look no further."""
+    night, outcome = begin_night(tmp_path, 1), done(tmp_path, True)
+    runs = tuple(msgspec.structs.replace(run, thin=thin) for run in outcome.runs)
+    with night.writing() as journal:
+        journal.write(Done(0, msgspec.structs.replace(outcome, runs=runs)))
+    write_pages(PLAN, night)
+
+    assert ("The search of “db” was thin" in night.index.read_text()) == bool(thin)
