@@ -75,8 +75,9 @@ def depose(*, has_snapshot: bool) -> str:
             node._SyncObj__onMessageReceived(source, message)
             node._SyncObj__applyLogEntries()
         new._SyncObj__sendAppendEntries()
-    (error,) = errors
-    return "acknowledged" if error == FAIL_REASON.SUCCESS else "refused"
+    if not errors:
+        return "not answered"
+    return "acknowledged" if errors[0] == FAIL_REASON.SUCCESS else "refused"
 
 
 def send_again() -> list[int]:
