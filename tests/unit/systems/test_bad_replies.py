@@ -14,6 +14,7 @@ from typing import Any
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from background_work import run_to_the_end
 
 import reprise
 from cluster.requests import BAD_REPLY, Reply, ok, unknown
@@ -68,11 +69,10 @@ def called(make: Any, call: tuple, *replies: bytes, greeting: bytes = b"", typed
             connection.checks_types = typed
             reply = await connection.invoke(call[0], call[1:], 60 * 10**9)
             connection.close()
-            await asyncio.sleep(0.01)  # clients are closed in the background
             assert reply.code != "no client", reply
             return reply
 
-    return asyncio.run(main())
+    return run_to_the_end(main())
 
 
 def connecting(kind: type, *arguments: Any, **named: Any) -> Any:

@@ -9,6 +9,7 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+from background_work import run_to_the_end
 
 from cluster.systems.system import Fail, Node, System
 from commands.campaign.systems import client_lint
@@ -175,10 +176,9 @@ def lint_methods(client: type[Client], *methods: str) -> list[MethodLint]:
         node = Node("n1", number=1, address="127.0.0.1", port=port, **places)
         found = await lint_client(Database(), [node], methods)
         server.close()
-        await asyncio.sleep(0.01)  # until all connections are closed
         return found
 
-    return asyncio.run(main())
+    return run_to_the_end(main())
 
 
 @pytest.mark.slow
