@@ -126,6 +126,17 @@ def test_a_port_that_closes_is_no_pass_until_the_file_names_another(
     assert advised.startswith("VALID"), advised
 
 
+def test_a_port_that_only_a_restart_opens_is_named_as_not_checked(verdict):
+    """The second start listens on port 7000 while it recovers."""
+    recovery = f"mkdir /lock || {{ {SERVER} --port 7000 & sleep 1; kill $$!; }}"
+    app = {"command": ["sh", "-c", f"{recovery}; exec {SERVER}"], "expose": [6379, 7000]}
+
+    said = verdict("a", "app", a=SAFE, app=app)
+
+    assert said.startswith("VALID"), said
+    assert "port 7000 of app was not checked" in said
+
+
 def test_two_stores_that_are_taken_for_one_get_the_line_that_separates_them(verdict):
     """They differ before the first fault."""
     said = verdict("a", a=SAFE, b=SAFE)

@@ -20,7 +20,7 @@ from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
 from commands.campaign.systems.plan import SystemPlan, plan_system
-from commands.campaign.systems.stack_notes import SETUP_PORTS, UNCHECKED
+from commands.campaign.systems.stack_notes import RESTART_PORTS, UNCHECKED
 from harness.checkers.run.cut_off import Wait
 from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
@@ -211,7 +211,7 @@ def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
         if ports := world.port_history(name).closed():
             state[name]["0"][CLOSED_PORTS] = ports
         if ports := world.port_history(name).of_restarts():
-            state[name]["0"][SETUP_PORTS] = ports
+            state[name]["0"][RESTART_PORTS] = ports
     return state
 
 

@@ -20,7 +20,7 @@ from reports.guarantees import fault_count
 
 UNCHECKED: Final = "unchecked"
 """In the final state of a container of which nothing tells whether it serves."""
-SETUP_PORTS: Final = "setup_ports"
+RESTART_PORTS: Final = "restart_ports"
 """There too: its ports that only a restart opened, and that did not have to answer."""
 
 
@@ -33,7 +33,7 @@ def limits_of(system: System, asked: Collection[str], state: Mapping[str, Any]) 
             "a healthcheck or a declared port would show whether a service works again"
         )
     for node in state:
-        for port in state[node]["0"].get(SETUP_PORTS, ()):
+        for port in state[node]["0"].get(RESTART_PORTS, ()):
             yield (
                 f"port {port} of {node} was not checked, because only a restart opened it; "
                 "if it must stay open, add a healthcheck"

@@ -36,6 +36,6 @@ def _doubts(run: Run) -> Iterator[str]:
     for node, groups in run.final_state.items():
         for port in groups["0"].get(CLOSED_PORTS, ()):
             yield (
-                f"{node} closed its port {port} under load; that is a bug of a server, and after a "
-                "setup it needs a healthcheck, or `x-reprise: {port: N}` with the port that stays"
+                f"{node} closed its port {port} under load; if that is no bug but the end of a "
+                "setup, add a healthcheck, or name the port that stays in `x-reprise: {port: N}`"
             )
