@@ -28,6 +28,19 @@ def make(own: Node, other: Node, sent: list[tuple[Node, Any]]) -> Any:
     return SyncObj(own, [other], SyncObjConf(autoTick=False), transport=transport, nodeClass=Node)
 
 
+def lead(leader: Any, follower: Any, sent: list[tuple[Node, Any]]) -> None:
+    """Make a node the leader, and deliver all messages of `HEARTBEATS` heartbeats."""
+    leader._SyncObj__connectedNodes.add(FOLLOWER)
+    leader._SyncObj__onBecomeLeader()
+    for _ in range(HEARTBEATS):
+        while sent:
+            to, message = sent.pop(0)
+            node, source = (follower, LEADER) if to == FOLLOWER else (leader, FOLLOWER)
+            node._SyncObj__onMessageReceived(source, message)
+            node._SyncObj__applyLogEntries()
+        leader._SyncObj__sendAppendEntries()
+
+
 def catch_up(entry_bytes: int) -> str:
     """Let a leader repair a follower whose last three entries conflict."""
     sent: list[tuple[Node, Any]] = []
@@ -37,14 +50,7 @@ def catch_up(entry_bytes: int) -> str:
     for index in range(2, 30):
         leader._SyncObj__raftLog.add(NO_OP + bytes(entry_bytes), index, 2)
     leader._SyncObj__raftCurrentTerm = 3
-    leader._SyncObj__connectedNodes.add(FOLLOWER)
-    leader._SyncObj__onBecomeLeader()
-    for _ in range(HEARTBEATS):
-        while sent:
-            to, message = sent.pop(0)
-            node, source = (follower, LEADER) if to == FOLLOWER else (leader, FOLLOWER)
-            node._SyncObj__onMessageReceived(source, message)
-        leader._SyncObj__sendAppendEntries()
+    lead(leader, follower, sent)
     return f"{follower._getRaftLogSize()} of {leader._getRaftLogSize()}"
 
 
@@ -66,15 +72,7 @@ def depose(*, has_snapshot: bool) -> str:
         new._SyncObj__tryLogCompaction()  # writes the snapshot
         new._SyncObj__tryLogCompaction()  # shortens the log
     new._SyncObj__raftCurrentTerm = 2
-    new._SyncObj__connectedNodes.add(FOLLOWER)
-    new._SyncObj__onBecomeLeader()
-    for _ in range(HEARTBEATS):
-        while sent:
-            to, message = sent.pop(0)
-            node, source = (old, LEADER) if to == FOLLOWER else (new, FOLLOWER)
-            node._SyncObj__onMessageReceived(source, message)
-            node._SyncObj__applyLogEntries()
-        new._SyncObj__sendAppendEntries()
+    lead(new, old, sent)
     if not errors:
         return "not answered"
     return "acknowledged" if errors[0] == FAIL_REASON.SUCCESS else "refused"
