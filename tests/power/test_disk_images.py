@@ -4,13 +4,16 @@ wrong order does not stay hidden.
 
 from __future__ import annotations
 
+from itertools import takewhile
 from typing import Any
 
 import msgspec
 import pytest
 
 from cluster.reference.bugs.catalogue import CATALOGUE
+from commands.campaign.explore import disk_images
 from commands.campaign.explore.disk_images import ImageCoverage, explore_images
+from harness.checkers.durability.disk_images import ImageChecker
 from harness.scenario import Scenario
 
 
@@ -66,13 +69,32 @@ BUGS = {
 """Bug -> workload, the invariant that its images break, and what is wrong."""
 
 
+def boot_no_image_after(invariant: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Spare the images that follow the first one which breaks `invariant`."""
+    broken: set[str] = set()
+    judge, legal_images = ImageChecker.judge, disk_images.legal_images
+
+    def judge_and_note(*arguments):
+        findings = judge(*arguments)
+        broken.update(finding["invariant"] for finding in findings)
+        return findings
+
+    def images_until_broken(*arguments, **options):
+        counted, images = legal_images(*arguments, **options)
+        return counted, takewhile(lambda _: invariant not in broken, images)
+
+    monkeypatch.setattr(ImageChecker, "judge", judge_and_note)
+    monkeypatch.setattr(disk_images, "legal_images", images_until_broken)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS)
-def test_a_bug_of_the_disk_is_found_without_luck(bug):
+def test_a_bug_of_the_disk_is_found_without_luck(bug, monkeypatch):
     """Two seeds are enough, where a search draws power losses until one strikes in the right
     moment.
     """
     workload, invariant, _ = BUGS[bug]
+    boot_no_image_after(invariant, monkeypatch)
     replay = CATALOGUE[bug].replay
     options = {} if replay == "any" else {"durability": replay.split()[0]}
     found = (
@@ -120,9 +142,10 @@ break, and what is wrong.
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", HAZARDS)
-def test_a_hazard_of_data_keys_is_found_by_one_seed(bug):
+def test_a_hazard_of_data_keys_is_found_by_one_seed(bug, monkeypatch):
     """The recovery after the crash goes wrong, whatever the clients do."""
     durability, rotations, invariant, _ = HAZARDS[bug]
+    boot_no_image_after(invariant, monkeypatch)
 
     assert invariant in {
         one["invariant"] for one in life_cycle(durability, rotations, bug=bug).findings

@@ -15,7 +15,7 @@ from cluster.reference.bugs.catalogue import CATALOGUE, PENDING
 from cluster.worlds.tape import Tape
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate
-from commands.campaign.search.bug_score import scenario_of, score, search_bug
+from commands.campaign.search.bug_score import _search, scenario_of, score, search_bug
 from commands.cli.options import known
 from harness.checkers.raft.invariants import RaftInvariants
 from harness.scenario import Scenario, check_names, check_values
@@ -27,6 +27,36 @@ LONG = ("R-C4",)
 them sooner.
 """
 FOUND = [bug_id for bug_id in SCORED if bug_id not in LONG]
+
+LATE_SEEDS = {
+    "B-S7": 2,
+    "B-S7b": 2,
+    "B-S8": 6,
+    "HZ-20": 3,
+    "R-A1": 13,
+    "R-D8": 2,
+    "R-P7": 4,
+    "R-E1": 4,
+    "R-E2": 2,
+    "R-E7": 4,
+    "R-B1": 6,
+    "R-D10": 7,
+    "R-D12": 7,
+    "R-B7": 10,
+    "R-C1": 4,
+    "P50": 13,
+    "HZ-4": 11,
+    "HZ-6": 6,
+    "HZ-14": 2,
+    "HZ-26": 2,
+    "HZ-24": 2,
+    "P60": 2,
+    "P45": 8,
+}
+"""Bug -> the seed that ``reprise bugs score --json`` names, where the seeds before it take long.
+
+It is tried first. If it no longer shows the bug, the whole search is made, which only costs time.
+"""
 
 
 def test_the_catalogue_is_as_large_as_it_says():
@@ -54,8 +84,19 @@ def test_every_scenario_can_be_run(bug_id):
     assert judges & set(bug.caught_by), bug_id
 
 
+def search_with_late_seed_first(bug_id):
+    bug = SCORED[bug_id]
+    if bug_id in LATE_SEEDS:
+        seed = LATE_SEEDS[bug_id]
+        assert seed < bug.scenario.seeds, "the seed is beyond the budget of the bug"
+        tried = _search(bug, 1, None, lambda _: scenario_of(bug, bug.scenario, seed))
+        if tried.found:
+            return tried
+    return search_bug(bug_id, None)
+
+
 def check_found(bug_id):
-    found = search_bug(bug_id, None)
+    found = search_with_late_seed_first(bug_id)
     assert found.found, f"{bug_id} was not found in {found.seeds} seeds"
     assert found.what
     scenario = scenario_of(SCORED[bug_id], SCORED[bug_id].scenario, found.seed)
