@@ -208,7 +208,7 @@ def test_clients_are_cut_off_and_peers_are_not(tmp_path):
     assert "reprise_" + world._docker.label not in tables()
 
 
-@pytest.mark.debian
+@pytest.mark.second_python
 def test_a_mounted_disk_loses_power_under_a_container(tmp_path, require):
     """A node that is not root works on the mount; power losses there and at a crash point lose
     nothing acknowledged; EIO ends it.

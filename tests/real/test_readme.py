@@ -21,7 +21,7 @@ def shown_after(command: str) -> str:
     return match[1]
 
 
-@pytest.mark.debian
+@pytest.mark.second_python
 def test_the_first_command_prints_the_three_guarantees(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -35,7 +35,7 @@ def test_the_first_command_prints_the_three_guarantees(
     assert (code, shown.count("✓")) == (0, 3)
 
 
-@pytest.mark.debian
+@pytest.mark.second_python
 def test_the_public_bug_is_found_as_shown(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -182,7 +182,7 @@ def test_another_processor_is_told_to_use_real_processes(reprise, monkeypatch) -
         _simulator()
 
 
-@pytest.mark.debian
+@pytest.mark.second_python
 def test_the_results_of_a_counter_keep_the_checker_linearizable(require, reprise) -> None:
     """It repeats the verdict about the sums."""
     require("redis", "is simulated")

@@ -172,7 +172,7 @@ def test_what_cannot_work_is_refused_before_anything_starts(tmp_path, lab, capsy
     assert list(tmp_path.glob("store/*")) == []
 
 
-@pytest.mark.debian
+@pytest.mark.second_python
 def test_a_run_on_hosts_is_valid_and_leaves_no_secret(tmp_path, lab, capsys):
     """The life cycle of data keys keeps its disks, without a key or a late value, and says how to
     repeat it.

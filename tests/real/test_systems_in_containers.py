@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 ROOT = Path(reprise.__file__).parent
 
 
-@pytest.mark.debian
+@pytest.mark.second_python
 def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -> None:
     """Redis comes from Debian's packages; unsynced elements are lost; a run that was killed before
     leaves nothing.

@@ -38,7 +38,7 @@ Server((sys.argv[1], 6379), Connection).serve_forever()
 """Speaks a little of the Redis protocol, and never fsyncs its log."""
 
 
-@pytest.mark.debian
+@pytest.mark.second_python
 def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: Any) -> None:
     """Its program is copied there, loses what it never fsynced, and leaves nothing but
     our bundles.
