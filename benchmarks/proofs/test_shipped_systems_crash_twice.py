@@ -11,13 +11,11 @@ from pathlib import Path
 import pytest
 
 import reprise
-from cluster.systems.catalogue import SHIPPED
 from commands.campaign.project.systems import load_system
+from tests.real.test_every_shipped_system import LOSING, SYSTEMS
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-SYSTEMS = [entry.name for entry in SHIPPED if load_system(entry.name).version]
-"""Those that bring a program; `maelstrom` runs the user's."""
 STARTED = {"kind": "after", "f": "start", "type": "info", "nth": 2, "delay_s": 0.3}
 CRASHES = [
     {"f": "kill", "when": {"kind": "at", "time_s": 0.3}, "targets": ["n1"]},
@@ -34,6 +32,8 @@ def test_nothing_acknowledged_is_lost(
 ) -> None:
     """With the default settings, after a node was killed and lost its power; one that never fsyncs
     is killed twice.
+
+    Those in `LOSING` run in simulation, where the seed decides the timing.
     """
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")
@@ -45,7 +45,13 @@ def test_nothing_acknowledged_is_lost(
     faults = CRASHES if power else [*CRASHES[:2], {**CRASHES[2], "f": "kill"}]
 
     result = reprise.run(
-        workload, system=system, store=tmp_path, faults=faults, time_limit_s=time_limit_s
+        workload,
+        system=system,
+        world="sim" if system in LOSING else "local",
+        seed=0,
+        store=tmp_path,
+        faults=faults,
+        time_limit_s=time_limit_s,
     )
 
     assert result.valid is True, result.findings
