@@ -145,6 +145,13 @@ def tree(path: Path) -> ast.Module:
     return ast.parse(path.read_text(encoding="utf-8"), str(path))
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _forget_the_trees() -> Iterator[None]:
+    """They are millions of objects, which would slow each later fork and garbage collection."""
+    yield
+    tree.cache_clear()
+
+
 @cache
 def name(path: Path) -> str:
     """The path as it is spoken of."""

@@ -60,21 +60,10 @@ def installation(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_the_command_runs_beside_a_package_of_the_same_name(installation: Path) -> None:
     """The installed command runs simulated nodes and real ones, from any folder."""
     program = installation / "venv" / "bin" / "reprise"
-    command = [
-        program,
-        "run",
-        "set",
-        "--nemesis",
-        "none",
-        "--nodes",
-        "3",
-        "--time-limit",
-        "5",
-        "--world",
-    ]
+    command = [program, "run", "set", "--nemesis", "none", "--nodes", "3", "--world"]
 
-    assert "VALID" in run(*command, "sim", folder=installation)
-    assert "VALID" in run(*command, "local", folder=installation)
+    assert "VALID" in run(*command, "sim", "--time-limit", 1, folder=installation)  # 100 seeds
+    assert "VALID" in run(*command, "local", "--time-limit", 5, folder=installation)
 
 
 def test_a_new_system_runs_from_any_folder(

@@ -18,6 +18,8 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ELUSIVE = Path(__file__).parents[1] / "support/elusive"
 SHORT = "--time-limit 1 --rate 50"
+PANICS = "-o bug=panics-on-mix -o recovery_timeout_s=1 -o failover_timeout_s=1 -o final_timeout_s=1"
+"""The store panics after each start, and is started again until these timeouts end."""
 
 
 def search(store: Path, words: str, system: str = "system.py") -> tuple[int, dict, str]:
@@ -38,7 +40,7 @@ def search(store: Path, words: str, system: str = "system.py") -> tuple[int, dic
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_a_panic_in_the_trial_of_joint_workloads_is_a_finding(tmp_path, world):
     """Shared keys cannot excuse it, and the output does not say that they might."""
-    code, found, text = search(tmp_path, f"-o bug=panics-on-mix --seeds 2 --world {world} {SHORT}")
+    code, found, text = search(tmp_path, f"{PANICS} --seeds 2 --world {world} {SHORT}")
 
     assert (code, found["workload"]) == (1, "register+set")
     assert "panic: keys and a set in one process" in text
@@ -70,7 +72,7 @@ def test_a_later_seed_that_does_not_start_ends_the_search(tmp_path, where):
 
 def test_a_search_that_goes_on_has_its_seeds_after_a_panic_in_the_trial(tmp_path):
     """The trial counts beside them."""
-    words = f"-o bug=panics-on-mix --keep-going --seeds 2 --world sim --nemesis none {SHORT}"
+    words = f"{PANICS} --keep-going --seeds 2 --world sim --nemesis none {SHORT}"
 
     code, found, _ = search(tmp_path, words)
 

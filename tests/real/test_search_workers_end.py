@@ -22,7 +22,7 @@ GONE_S = 60.0
 
 def searching(store: Path) -> subprocess.Popen[bytes]:
     """A search that has run its first seeds."""
-    arguments = ["set", "--budget", "1h", "--jobs", "2", "--store", str(store)]
+    arguments = ["set", "--budget", "1h", "--time-limit", "1", "--jobs", "2", "--store", str(store)]
     search = subprocess.Popen(
         [sys.executable, "-P", "-m", "commands.cli", "search", *arguments],
         stdout=subprocess.PIPE,

@@ -18,6 +18,8 @@ from cluster.reference.raft.quorum import majority_value
 SPARES = 4
 ACTS = 600
 SEEDS = 3000
+LATE_SEEDS = {"ChangesBeforeOwnCommit": 664, "SnapshotsTheFirstConfiguration": 220}
+"""Mutant -> the first seed that shows it, which is tried before the others to save time."""
 
 
 def live(seed, peer=Raft):
@@ -101,7 +103,8 @@ MUTANTS = [
 
 
 def failing_seed(mutant):
-    for seed in range(SEEDS):
+    late = LATE_SEEDS.get(mutant.__name__)
+    for seed in sorted(range(SEEDS), key=lambda seed: seed != late):
         try:
             live(seed, mutant)
         except Exception as error:  # noqa: BLE001 - the verdict is that anything at all was noticed

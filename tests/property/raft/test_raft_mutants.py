@@ -11,6 +11,8 @@ from cluster.reference.raft.core import Raft
 from cluster.reference.raft.messages import AppendReply, VoteReply
 
 SEEDS = 3000
+LATE_SEEDS = {"ReadsWithoutAsking": 846}
+"""Mutant -> the first seed that shows it, which is tried before the others to save time."""
 ACTS = 600
 
 
@@ -157,7 +159,8 @@ MUTANTS = [
 
 
 def failing_seed(mutant):
-    for seed in range(SEEDS):
+    late = LATE_SEEDS.get(mutant.__name__)
+    for seed in sorted(range(SEEDS), key=lambda seed: seed != late):
         draw = random.Random(seed).randrange
         chaos = Chaos(3 + 2 * (seed % 2), draw, mutant)
         try:
