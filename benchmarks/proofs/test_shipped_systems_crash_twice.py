@@ -26,14 +26,16 @@ TIME_LIMITS_S = {"mariadb-galera": 15.0, "mysql-group-replication": 15.0}
 """Those that need longer than 5 seconds until they go on without a node, or start it again."""
 
 
-@pytest.mark.parametrize("system", SYSTEMS)
+@pytest.mark.parametrize(
+    ("system", "world"), [(one, "local") for one in SYSTEMS] + [(one, "sim") for one in LOSING]
+)
 def test_nothing_acknowledged_is_lost(
-    tmp_path: Path, system: str, require: Callable[[str, str], str]
+    tmp_path: Path, system: str, world: str, require: Callable[[str, str], str]
 ) -> None:
     """With the default settings, after a node was killed and lost its power; one that never fsyncs
     is killed twice.
 
-    Those in `LOSING` run in simulation, where the seed decides the timing.
+    What those in `LOSING` keep is judged in simulation, where the seed decides the timing.
     """
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")
@@ -43,18 +45,21 @@ def test_nothing_acknowledged_is_lost(
     workload, write = ("queue", "enqueue") if system == "rabbitmq" else ("set", "add")
     power = "power" in load_system(system).faults
     faults = CRASHES if power else [*CRASHES[:2], {**CRASHES[2], "f": "kill"}]
+    fixed_seed = {"seed": 0} if world == "sim" else {}
 
     result = reprise.run(
         workload,
         system=system,
-        world="sim" if system in LOSING else "local",
-        seed=0,
+        world=world,
         store=tmp_path,
         faults=faults,
         time_limit_s=time_limit_s,
+        **fixed_seed,
     )
 
-    assert result.valid is True, result.findings
+    by_chance = ("set", "nodes") if system in LOSING and world == "local" else ()
+    assert [one for one in result.findings if one["checker"] not in by_chance] == []
+    assert result.valid is True or (by_chance and result.valid is False), result.findings
     assert result.data["facts"]["operations"][write]["ok"] > 0
     crashes = result.data["facts"]["kills"], result.data["facts"]["power_losses"]
     assert crashes == ((1, 1) if power else (2, 0))
