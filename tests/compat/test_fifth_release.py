@@ -7,21 +7,24 @@ with a power loss; and a night with a search and a failed exploration.
 
 from __future__ import annotations
 
-import json
 import subprocess
-import tarfile
 from pathlib import Path
 
-import offered
 import pytest
-from test_third_release import SHORT, missing_fields, only
+from releases import (
+    SHORT,
+    missing_fields,
+    no_longer_offered,
+    only,
+    read_and_render,
+    replayed,
+    unpacked_store,
+)
 
 import reprise
-from cluster.worlds.host.archives import unpack
 from commands.campaign.systems import simulation
 from commands.cli.error_handling import run_command
 from harness.records.night_folder import nights_of
-from harness.store import Store
 from reports.site.server import make_app
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
@@ -37,15 +40,13 @@ EXPLORE = [
 
 @pytest.fixture
 def store(tmp_path, monkeypatch):
-    with tarfile.open(HERE / "store_912d6c69.tar.gz") as archive:
-        unpack(archive, tmp_path)
     monkeypatch.chdir(tmp_path)
-    return tmp_path / "store"
+    return unpacked_store("912d6c69", tmp_path)
 
 
 def test_all_that_it_offered_is_there():
     """That is every command, option, key, route and name."""
-    assert set((HERE / "offered_912d6c69.txt").read_text().splitlines()) <= set(offered.lines())
+    assert no_longer_offered("912d6c69") == set()
 
 
 @pytest.mark.real
@@ -65,22 +66,12 @@ def test_the_json_of_commands_keeps_its_fields(store, capsys):
 
 def test_its_runs_are_read_whole_and_rendered(store):
     """The results that are read are those in the file."""
-    runs = {run.test_name: run for run in Store(store).runs()}
-    verdicts = {name: reprise.load(run.path).valid for name, run in runs.items()}
-
-    assert verdicts == {"register": True, "set-compose": False, "set": True}
-    for run in runs.values():
-        assert json.loads(run.results.read_text()) == dict(run.read_results())
-        assert run.read_history().operations
-        run.report.unlink()
-        assert run_command(["report", str(run.path)]) == 0
-        assert run.report.exists()
+    assert dict(read_and_render(store)) == {"register": True, "set-compose": False, "set": True}
 
 
 def test_its_run_with_a_power_loss_replays_byte_for_byte(store, capsys):
     """Its disks keep the rules that they had."""
-    assert run_command(["replay", str(only(store / "set")), "--json", "--quiet"]) == 0
-    assert json.loads(capsys.readouterr().out.splitlines()[-1])["identical"] is True
+    assert replayed(only(store / "set"), capsys)["identical"] is True
 
 
 @pytest.mark.real
@@ -99,8 +90,7 @@ def test_the_failure_of_its_compose_run_is_reproduced(store, capsys, require, mo
         "compose run": ["run", "--scenario", run / "scenario.toml", "--system", file],
     }
 
-    assert run_command(["replay", str(run), "--json", "--quiet"]) == 0
-    assert json.loads(capsys.readouterr().out.splitlines()[-1])["valid"] is False
+    assert replayed(run, capsys)["valid"] is False
     assert missing_fields(commands, capsys, "912d6c69") == {}
 
 

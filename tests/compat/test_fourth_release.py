@@ -6,38 +6,35 @@ failed, a check of that, a run of the reference cluster with a power loss, and a
 
 from __future__ import annotations
 
-import json
-import tarfile
-from pathlib import Path
-
-import offered
 import pytest
-from test_third_release import SHORT, missing_fields, only
+from releases import (
+    SHORT,
+    missing_fields,
+    no_longer_offered,
+    only,
+    read_and_render,
+    replayed,
+    unpacked_store,
+)
 
 import reprise
-from cluster.worlds.host.archives import unpack
 from commands.campaign.systems import simulation
 from commands.cli.error_handling import run_command
 from harness.records.night_folder import nights_of
-from harness.store import Store
 from reports.site.server import make_app
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 
-HERE = Path(__file__).parent
-
 
 @pytest.fixture
 def store(tmp_path, monkeypatch):
-    with tarfile.open(HERE / "store_c943928d.tar.gz") as archive:
-        unpack(archive, tmp_path)
     monkeypatch.chdir(tmp_path)
-    return tmp_path / "store"
+    return unpacked_store("c943928d", tmp_path)
 
 
 def test_all_that_it_offered_is_there():
     """That is every command, option, key, route and name."""
-    assert set((HERE / "offered_c943928d.txt").read_text().splitlines()) <= set(offered.lines())
+    assert no_longer_offered("c943928d") == set()
 
 
 @pytest.mark.real
@@ -66,22 +63,16 @@ def test_the_json_of_commands_keeps_its_fields(store, capsys, require, monkeypat
 
 def test_its_runs_are_read_whole_and_rendered(store):
     """The results that are read are those in the file."""
-    runs = {run.test_name: run for run in Store(store).runs()}
-    verdicts = {name: reprise.load(run.path).valid for name, run in runs.items()}
-
-    assert verdicts == {"register": True, "register+set-redis": False, "set": True}
-    for run in runs.values():
-        assert json.loads(run.results.read_text()) == dict(run.read_results())
-        assert run.read_history().operations
-        run.report.unlink()
-        assert run_command(["report", str(run.path)]) == 0
-        assert run.report.exists()
+    assert dict(read_and_render(store)) == {
+        "register": True,
+        "register+set-redis": False,
+        "set": True,
+    }
 
 
 def test_its_run_with_a_power_loss_replays_byte_for_byte(store, capsys):
     """Its disks keep the rules that they had."""
-    assert run_command(["replay", str(only(store / "set")), "--json", "--quiet"]) == 0
-    assert json.loads(capsys.readouterr().out.splitlines()[-1])["identical"] is True
+    assert replayed(only(store / "set"), capsys)["identical"] is True
 
 
 @pytest.mark.real

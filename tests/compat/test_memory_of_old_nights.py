@@ -1,31 +1,24 @@
 """The causes of a plan are rebuilt from the nights that earlier releases stored."""
 
 import json
-import tarfile
-from pathlib import Path
 
 import pytest
+from releases import unpacked_store
 
-from cluster.worlds.host.archives import unpack
 from harness.records.night_causes import after_night
 from harness.records.night_evidence import Observation, SeenCause
 from harness.records.night_memory import read_memory
 
 pytestmark = pytest.mark.slow
 
-HERE = Path(__file__).parent
+RELEASES = ["1", "0c2c3e5", "620d250", "c943928d", "912d6c69"]
+"""Those that stored no memory."""
 
 
-def unpacked(archive, folder):
-    with tarfile.open(archive) as files:
-        unpack(files, folder)
-    return folder / "store"
-
-
-@pytest.mark.parametrize("archive", sorted(HERE.glob("store_*.tar.gz")), ids=lambda one: one.name)
-def test_each_failed_entry_has_a_cause_with_a_reproducer(archive, tmp_path):
+@pytest.mark.parametrize("release", RELEASES)
+def test_each_failed_entry_has_a_cause_with_a_reproducer(release, tmp_path):
     """No other entry has one."""
-    store = unpacked(archive, tmp_path)
+    store = unpacked_store(release, tmp_path)
     [results] = store.glob("nights/small/*/results.json")
     entries = json.loads(results.read_text())["entries"]
 
@@ -39,7 +32,7 @@ def test_each_failed_entry_has_a_cause_with_a_reproducer(archive, tmp_path):
 
 def test_a_cause_of_the_first_release_is_not_new_today(tmp_path):
     """It keeps its first sighting."""
-    store = unpacked(HERE / "store_1.tar.gz", tmp_path)
+    store = unpacked_store("1", tmp_path)
     [old] = store.glob("nights/small/*")
     seen = SeenCause(signature="registry: replay-changes-nothing")
     today = Observation(entry="with a bug", seen=(seen,))

@@ -6,20 +6,24 @@ a search and a run of etcd in real time, whose history has spare writes.
 
 from __future__ import annotations
 
-import json
-import tarfile
 from importlib import import_module
 from pathlib import Path
 
 import offered
 import pytest
+from releases import (
+    SHORT,
+    missing_fields,
+    only,
+    read_and_render,
+    unpacked_store,
+)
 
 import reprise
-from cluster.worlds.host.archives import unpack
 from commands.cli.error_handling import run_command
 from harness.records.night_folder import nights_of
 from harness.records.shrunk import ShrunkFiles
-from harness.store import RunFolder, Store
+from harness.store import RunFolder
 from reports.shrink_page import write_shrink_page
 from reports.site.server import make_app
 
@@ -27,32 +31,12 @@ pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationW
 
 HERE = Path(__file__).parent
 OFFERED = (HERE / "offered_620d250.txt").read_text().splitlines()
-SHORT = ["--time-limit", "1", "--rate", "20", "--nemesis", "none", "--quiet"]
 
 
 @pytest.fixture
 def store(tmp_path, monkeypatch):
-    with tarfile.open(HERE / "store_620d250.tar.gz") as archive:
-        unpack(archive, tmp_path)
     monkeypatch.chdir(tmp_path)
-    return tmp_path / "store"
-
-
-def only(folder):
-    (found,) = folder.iterdir()
-    return found
-
-
-def missing_fields(commands, capsys, release="620d250"):
-    """Run each command; return the fields of `release` that its JSON lacks, by its name."""
-    lines = (HERE / f"json_fields_{release}.txt").read_text().splitlines()
-    recorded = dict(line.split(": ") for line in lines)
-    missing = {}
-    for name, words in commands.items():
-        run_command([*map(str, words), "--json"])
-        printed = json.loads(capsys.readouterr().out.splitlines()[-1])
-        missing[name] = set(recorded[name].split()) - set(printed)
-    return {name: fields for name, fields in missing.items() if fields}
+    return unpacked_store("620d250", tmp_path)
 
 
 def test_all_that_it_offered_is_there():
@@ -76,7 +60,7 @@ def test_the_json_of_commands_keeps_its_fields(store, capsys):
         "nightly": ["nightly", store / "plan.toml", "--quiet"],
     }
 
-    assert missing_fields(commands, capsys) == {}
+    assert missing_fields(commands, capsys, "620d250") == {}
 
 
 @pytest.mark.real
@@ -94,7 +78,7 @@ def test_the_json_of_commands_for_a_system_keeps_its_fields(store, capsys, requi
         "shrink of a simulated system": ["shrink", "new/latest", "--budget", "20s", "--quiet"],
     }
 
-    assert missing_fields(commands, capsys) == {}
+    assert missing_fields(commands, capsys, "620d250") == {}
 
 
 @pytest.mark.real
@@ -110,17 +94,7 @@ def test_the_replay_of_its_simulated_system_says_that_the_simulator_has_changed(
 
 def test_its_runs_are_read_whole_and_rendered(store):
     """The results that are read are those in the file, simulated and in real time."""
-    runs = {run.test_name: run for run in Store(store).runs()}
-    verdicts = {name: reprise.load(run.path).valid for name, run in runs.items()}
-
-    assert verdicts == {"register-etcd": True, "set": True, "set-redis": False}
-    for run in runs.values():
-        assert json.loads(run.results.read_text()) == dict(run.read_results())
-        assert run.read_history().operations
-        assert run.read_trace()
-        run.report.unlink()
-        assert run_command(["report", str(run.path)]) == 0
-        assert run.report.exists()
+    assert dict(read_and_render(store)) == {"register-etcd": True, "set": True, "set-redis": False}
 
 
 def test_its_run_with_spare_writes_is_checked_converted_and_exported(store):

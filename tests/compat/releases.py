@@ -1,0 +1,67 @@
+"""What the tests of several earlier releases share. A release is named by its commit."""
+
+from __future__ import annotations
+
+import json
+import tarfile
+from pathlib import Path
+
+import offered
+
+import reprise
+from cluster.worlds.host.archives import unpack
+from commands.cli.error_handling import run_command
+from harness.store import Store
+
+HERE = Path(__file__).parent
+SHORT = ["--time-limit", "1", "--rate", "20", "--nemesis", "none", "--quiet"]
+
+
+def unpacked_store(release, folder):
+    """Unpack the files of `release` into `folder`, and return its store."""
+    with tarfile.open(HERE / f"store_{release}.tar.gz") as archive:
+        unpack(archive, folder)
+    return folder / "store"
+
+
+def only(folder):
+    (entry,) = folder.iterdir()
+    return entry
+
+
+def no_longer_offered(release):
+    """Return the commands, options, keys, routes and names of `release` that are gone."""
+    return set((HERE / f"offered_{release}.txt").read_text().splitlines()) - set(offered.lines())
+
+
+def missing_fields(commands, capsys, release):
+    """Run each command; return the fields of `release` that its JSON lacks, by its name."""
+    lines = (HERE / f"json_fields_{release}.txt").read_text().splitlines()
+    recorded = dict(line.split(": ") for line in lines)
+    missing = {}
+    for name, words in commands.items():
+        run_command([*map(str, words), "--json"])
+        printed = json.loads(capsys.readouterr().out.splitlines()[-1])
+        missing[name] = set(recorded[name].split()) - set(printed)
+    return {name: fields for name, fields in missing.items() if fields}
+
+
+def read_and_render(store):
+    """Assert that each run is read whole and rendered. Return the sorted names and verdicts."""
+    runs = Store(store).runs()
+    for run in runs:
+        assert json.loads(run.results.read_text()) == dict(run.read_results()), run.path
+        assert run.read_history().operations, run.path
+        assert run.read_trace(), run.path
+        run.report.unlink()
+        assert run_command(["report", str(run.path)]) == 0, run.path
+        assert run.report.exists(), run.path
+    return sorted((run.test_name, reprise.load(run.path).valid) for run in runs)
+
+
+def replayed(run, capsys):
+    """Replay `run`, which must succeed, and return the JSON of that."""
+    exit_code = run_command(["replay", str(run), "--json", "--quiet"])
+    printed = capsys.readouterr()
+    assert exit_code == 0, printed
+    return json.loads(printed.out.splitlines()[-1])
