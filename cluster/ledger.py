@@ -35,11 +35,12 @@ class LedgerPart(msgspec.Struct, frozen=True, array_like=True):
 
     `image` is None unless the disk had lost its power since the previous part. It maps the path of
     each file to (size in bytes, zlib.crc32 of the content); the path of a directory ends with ``/``
-    and maps to (0, 0).
+    and maps to (0, 0). `incarnation` is that of the node which used the disk.
     """
 
     records: list[LedgerRecord]
     image: dict[str, tuple[int, int]] | None = None
+    incarnation: int = 0
 
 
 def legible(name: str) -> str:

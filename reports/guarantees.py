@@ -85,6 +85,8 @@ def guarantees(results: Iterable[Mapping[str, Any]], causes: Sequence[str] = ())
             words = _filled(tick.words, totals, checker.facts)
             shown = _filled(tick.evidence, totals, checker.facts)
             shown += f", through {crashes}" if crashes and name in of_crashes else ""
+            if any(totals[fact] for fact, _ in _FACT.findall(tick.caveat)):
+                shown += f"; {_filled(tick.caveat, totals, checker.facts)}"
             is_exercised = not facts or totals[facts[0]] > 0
             found.append(Guarantee(words, shown if is_exercised else ""))
     for name, checker in checkers.items():

@@ -5,7 +5,8 @@ an epoch, try smaller ones, and use identities that collide in 16 bits. Now and 
 written, which moves the durable applied index. The leader refuses entries that would halt replicas.
 At the very end one such *poison* entry may bypass the leader's check: every replica must halt at
 it, and again after a restart; one of them may be crashed while it halts. Nodes with several Raft
-groups must then serve the others, which a last write shows.
+groups must then serve the others, which a last write shows. `workloads.rollbacks` draws the poison
+that is a rollback.
 
 Operations: ``register`` {dek_id, full_node_id, epoch}, completed with raft index and decision;
 ``write`` [key, value], at the very end ``write-beside``; ``read-rows``: the rows of every node;
@@ -17,6 +18,7 @@ place of the identity.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Annotated, Any, Final, Literal
 
 import msgspec
@@ -31,7 +33,7 @@ from cluster.worlds.tape import Stream
 from cluster.worlds.world import World, groups_of
 from harness.checkers.durability.acknowledged import logged_register
 from harness.checkers.registry.checker import RegistryModel
-from harness.checkers.run.availability import RECOVERY_LIMIT_NS
+from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
 from harness.errors import UserMistake
 from harness.generator import (
     NOTHING,
@@ -57,6 +59,7 @@ from workloads.fixed import Step, fixed_load, steps_from
 from workloads.kv_checkers import shared_checkers
 from workloads.kv_client import answers_understood
 from workloads.leader_client import LeaderConnection
+from workloads.rollbacks import FAULTS_BEFORE, WithRollback
 
 _MS = 1_000_000
 TIMEOUT_NS = 1000 * _MS
@@ -75,11 +78,19 @@ POISONS = (
 )
 """Kinds of poison entries at the end of a run; one is drawn."""
 
+_NEW_ROW = "new-row"
+ROLLBACKS = (_NEW_ROW, *FAULTS_BEFORE)
+"""Kinds of rollback: of a row that the entry before it has made, or of one of the load's rows."""
+
+_WEIGHTED_POISONS = (*POISONS, "kek", "none", *["rollback"] * 6)
+_ENDINGS = tuple((poison, rollback) for rollback in ROLLBACKS for poison in _WEIGHTED_POISONS)
+"""What one draw chooses from. Stored tapes hold places in this table, so add only at its end."""
+
 HALT_STRIKES = ("none", "none", "kill-leader", "kill-follower", "power-leader", "power-follower")
 """How and where a node is crashed at ``eng.halt`` when the poison arrives; one is drawn."""
 
 POISONED_DEK, POISONED_EPOCH = 9, 5
-"""The row that the poison entry conflicts with; the load never uses this key."""
+"""The new row that a poison entry conflicts with; the load never uses this key."""
 
 LAST_WRITE: Final[list[Any]] = ["last", 0]
 """The write after the healing that shows that the cluster is still available."""
@@ -183,13 +194,17 @@ OPTIONS: dict[str, Any] = {
     "operations": list[Step],
     "deks": Annotated[int, msgspec.Meta(ge=1, le=POISONED_DEK - 1)],
     "put_percent": Percent,
+    "rollback": Literal[ROLLBACKS],
 }
 
 
 def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     """Draw the options that the scenario leaves open."""
+    poison, rollback = _ENDINGS[draw.below(len(_ENDINGS))]
+    is_rollback = options.get("poison", poison) == "rollback"
     return {
-        "poison": POISONS[draw.below(len(POISONS))],
+        "poison": poison,
+        **({"rollback": rollback} if is_rollback else {}),
         "halt_strike": HALT_STRIKES[draw.below(len(HALT_STRIKES))],
         "writer_count": (1, 3, 6)[draw.below(3)],
         "deks": 1 + draw.below(3),
@@ -282,12 +297,32 @@ def _poison(poison: str) -> dict[str, Any]:
     return {"f": "propose_raw", "value": {"payload": payload.hex()}}
 
 
-def ending(poison: str, halt_strike: str, groups: int) -> Generatorish:
-    """Return the end of the run: a known row, the poison entry, two restarts of all nodes, and a
-    write to each of the other groups.
-    """
+def ending(poison: str, halt_strike: str, groups: int, rollback: str = _NEW_ROW) -> Generatorish:
+    """Return the end of the run: the poison entry, with what comes before and after it."""
     if poison == "none":
         return NOTHING
+    halting = partial(_halting, halt_strike, groups)
+    new_row = _registration("register", POISONED_DEK, COLLIDING[0], POISONED_EPOCH)
+    over_new_row = halting(new_row, _poison(poison))
+    if poison != "rollback" or rollback == _NEW_ROW:
+        return over_new_row
+
+    def roll_back(registration: dict[str, int] | None) -> Generator:
+        drawn = halting({"f": "propose_raw", "value": registration})
+        return phases(
+            nemesis([*FAULTS_BEFORE[rollback], {"f": CATCH_UP}]),
+            # The poison is sent only once, so a leader must be known to take entries.
+            clients(_last_write("write", key_in(0, LAST_WRITE[0], groups))),
+            drawn if registration else over_new_row,
+        )
+
+    return WithRollback(clients(once({"f": "read-rows"})), roll_back)
+
+
+def _halting(halt_strike: str, groups: int, *operations: dict[str, Any]) -> Generator:
+    """Return `operations`, of which the last halts the replicas, two restarts of all nodes, and a
+    write to each of the other groups.
+    """
     arm = None
     if halt_strike != "none":
         action, target = halt_strike.split("-")
@@ -295,8 +330,7 @@ def ending(poison: str, halt_strike: str, groups: int) -> Generatorish:
     restart = [sleep(2 * SECOND_NS), {"f": "start"}]
     return phases(
         nemesis(arm),
-        clients(once(_registration("register", POISONED_DEK, COLLIDING[0], POISONED_EPOCH))),
-        clients(once(_poison(poison))),
+        *[clients(once(operation)) for operation in operations],
         nemesis([*restart, *restart, sleep(SECOND_NS)]),
         *[
             clients(_last_write("write-beside", key_in(group, "beside", groups)))
@@ -308,11 +342,13 @@ def ending(poison: str, halt_strike: str, groups: int) -> Generatorish:
 def workload(options: Mapping[str, Any]) -> Workload:
     """Return the workload. Raises UserMistake for invalid listed operations.
 
-    Options: `poison` (one of `POISONS`), `halt_strike` (one of `HALT_STRIKES`), `writer_count`,
-    `deks` and `put_percent`; or `operations`, which replace the load.
+    Options: `poison` (one of `POISONS`), `rollback` (one of `ROLLBACKS`), `halt_strike` (one of
+    `HALT_STRIKES`), `writer_count`, `deks` and `put_percent`; or `operations`, which replace the
+    load.
     """
     poison = str(options["poison"])
     expected = "" if poison == "none" else poison.split("-", maxsplit=1)[0]
+    rollback = options.get("rollback", _NEW_ROW)
     load = _Load(options)
     operations = options.get("operations")
     fixed = None if operations is None else _fixed(operations)
@@ -325,7 +361,7 @@ def workload(options: Mapping[str, Any]) -> Workload:
         client=RegistryClient(),
         generator=fixed or generator(load.operation),
         final_generator=read_rows if poisoned else phases(*last, read_rows),
-        epilogue=generator(ending(poison, options["halt_strike"], groups)),
+        epilogue=generator(ending(poison, options["halt_strike"], groups, rollback)),
         checkers=(
             RegistryModel(),
             *shared_checkers(

@@ -38,6 +38,8 @@ from harness.store import Store
 from reports.wording import counted
 
 SEEDS = 100
+MAIN_JOB_SEEDS = 50
+"""Without a workload: enough for every crash point and every kind of rollback, as a test shows."""
 QUICK_S = 1.0
 """A simulated run of the reference cluster shows progress only when it takes longer."""
 
@@ -64,8 +66,8 @@ def command(**values: Any) -> int:
     In simulation, the reference cluster runs up to 100 seeds and stops at the first that is not
     valid; with --seed it runs only that one.
 
-    Without WORKLOAD, test the three guarantees of the reference cluster: first in simulation, then
-    on real processes.
+    Without WORKLOAD, test the three guarantees of the reference cluster: first in 50 simulated
+    seeds, then on real processes.
     """
     request = request_from(values)
     source = click.get_current_context().get_parameter_source("hosts")
@@ -146,12 +148,13 @@ def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time
     if not is_quick or request.seed is not None:
         with _showing_stages(what, QUICK_S if is_quick else 0.0, quiet=request.quiet):
             return run_seed(scenario, store, start_time, request.reach)
-    with progress(what, SEEDS, quiet=request.quiet, unit="seed") as bar:
+    seeds = SEEDS if request.workload else MAIN_JOB_SEEDS
+    with progress(what, seeds, quiet=request.quiet, unit="seed") as bar:
         return run_seeds(
             scenario,
             store,
             start_time,
-            seeds=SEEDS,
+            seeds=seeds,
             jobs=os.cpu_count() or 1,
             progress=lambda done, failed: bar.at(done, f"{failed} not valid" if failed else ""),
         )

@@ -21,11 +21,15 @@ _EVERY_GUARANTEE: Final[dict[str, Any]] = {
     "stimuli": {"replayed_registrations": 1, **dict.fromkeys(GUARANTEES, 1), "crash_points_hit": 1},
 }
 
-MAIN_JOB: Final = {"sim": {}, **dict.fromkeys(("local", "docker", "ssh"), _EVERY_GUARANTEE)}
+MAIN_JOB: Final = {
+    "sim": {"options": {"failing_disks": True}},
+    **dict.fromkeys(("local", "docker", "ssh"), _EVERY_GUARANTEE),
+}
 """World -> further defaults of ``reprise run`` without a workload.
 
 On real processes one run must itself show every guarantee: replays without effect, a rollback that
-halts, and synced writes that survive. In simulation many seeds do so together.
+halts, and synced writes that survive. In simulation many seeds do so together, and some have failing
+disks: a write whose fsync has failed must not be acknowledged.
 """
 
 
@@ -48,7 +52,7 @@ def scenarios_from(
             main_job = {} if request.workload else MAIN_JOB[world]
             defaults = {**request.subject.usual_size(world, hosts), **main_job}
             scenario = msgspec.structs.replace(scenario, **{**defaults, **request.changes})
-            if "options" in request.changes and "stimuli" in defaults:
+            if "options" in request.changes and main_job:
                 scenario = _with_given_options(scenario, defaults)
         if request.concurrency is not None:
             clients = parse_concurrency(request.concurrency, scenario.nodes)
@@ -65,6 +69,6 @@ def _with_given_options(scenario: Scenario, defaults: Mapping[str, Any]) -> Scen
     """
     options = {**defaults["options"], **scenario.options}
     stimuli = dict(scenario.stimuli)
-    if options["poison"] != defaults["options"]["poison"] and stimuli == defaults["stimuli"]:
+    if stimuli == defaults.get("stimuli") and options["poison"] != EARNING["poison"]:
         del stimuli["rollbacks_halted"]
     return msgspec.structs.replace(scenario, options=options, stimuli=stimuli)

@@ -12,6 +12,7 @@ from typing import Any, Final, Literal, Protocol, cast
 
 import msgspec
 
+from cluster.entry_writes import WritesByIncarnation
 from cluster.ledger import LedgerPart
 from cluster.trace import Event
 from harness.checkers.finding import Finding
@@ -74,6 +75,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     options: Mapping[str, Any]
     final_state: Mapping[str, Any]
     ledgers: Mapping[str, Iterable[LedgerPart]] = {}
+    entry_writes: WritesByIncarnation = {}
+    """What the disks of the reference cluster have seen, if they are simulated or keep a ledger."""
     is_cut_off: bool = False
 
 

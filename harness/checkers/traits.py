@@ -30,6 +30,8 @@ class Tick(NamedTuple):
     evidence: str
     is_optional: bool = False
     """Whether runs that lack its facts have not promised it."""
+    caveat: str = ""
+    """Follows the evidence, unless its facts are zero."""
 
 
 class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

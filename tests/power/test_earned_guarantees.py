@@ -100,5 +100,9 @@ def test_a_run_on_real_nodes_is_set_up_to_exercise_every_guarantee():
     """Unless the user has chosen otherwise; a simulated one keeps what its seed draws."""
     real = Scenario(workload="registry", world="docker", options={"durability": "every"})
 
-    assert standing_alone(real).options == {"durability": "every", "poison": "rollback"}
+    assert standing_alone(real).options == {
+        "durability": "every",
+        "poison": "rollback",
+        "rollback": "after-snapshot",
+    }
     assert standing_alone(Scenario(workload="registry")).options == {}

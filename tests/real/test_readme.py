@@ -26,7 +26,7 @@ def test_the_first_command_prints_the_three_guarantees(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With fewer seeds, and on real processes, only the numbers differ."""
-    monkeypatch.setattr(run, "SEEDS", 5)
+    monkeypatch.setattr(run, "MAIN_JOB_SEEDS", 5)
 
     code = main(["run", "--store", str(tmp_path), "--quiet"])
 

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import errno
 
+from cluster.entry_writes import EntryWrites
 from cluster.power_loss import Below, Change, change_entries, left_unsynced
 from cluster.reference.storage.disk import DiskFault, DiskFull, Lines, Lock, LockHeld
 from cluster.reference.storage.sim_faults import DiskFaults
@@ -53,6 +54,7 @@ class _SimFile:
             raise _closed_error(inode)
         if not data:
             return
+        disk.entry_writes.add()
         full = False
         if disk.rules:
             data, full = disk.faults.fitting(inode.called, data)
@@ -89,6 +91,7 @@ class _SimFile:
         length = len(content)
         if size == length:
             return
+        self._disk.entry_writes.add()
         if not inode.undo:
             self._disk.dirty[inode] = None
         if size < length:
@@ -109,6 +112,7 @@ class _SimFile:
         inode = self._inode
         if self._generation != disk.generation:
             raise _closed_error(inode)
+        disk.entry_writes.add()
         disk.elapsed_ns += disk.fsync_ns
         if disk.rules:
             disk.charge_fsync(inode)
@@ -159,6 +163,8 @@ class SimDisk:
         self.locks: dict[str, None] = {}
         self.dirty: dict[Inode | Directory, None] = {}
         """The files with undo records and the directories with operations, and no others."""
+        self.entry_writes = EntryWrites()
+        """The owner replaces it for each incarnation of the node."""
         self._root = Directory(None, "")
 
     # -- the `Disk` protocol --------------------------------------------------------------------
@@ -234,6 +240,7 @@ class SimDisk:
 
     def fsync_dir(self, path: str) -> None:
         node = self._directory(path)
+        self.entry_writes.add()
         self.elapsed_ns += self.fsync_ns
         if self.rules:
             self.charge_fsync(node)
@@ -267,6 +274,10 @@ class SimDisk:
         return sorted(found)
 
     # -- crashes and faults ---------------------------------------------------------------------
+
+    def mark(self, point: str, entry: str) -> None:
+        """Note that the node passes a crash point with an `entry` such as ``g0/17``."""
+        self.entry_writes.mark(point, entry)
 
     def kill(self) -> None:
         """Simulate the end of the process: open files and locks become invalid."""
@@ -333,6 +344,7 @@ class SimDisk:
     # -- the directory tree -----------------------------------------------------------------------
 
     def _change(self, directory: Directory, operation: Change[Node]) -> None:
+        self.entry_writes.add()
         change_entries(directory.entries, operation)
         if not directory.operations:
             self.dirty[directory] = None

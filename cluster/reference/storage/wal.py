@@ -196,6 +196,7 @@ class WriteAheadLog:
         file.write(0, encode_segment_header(number, base))
         file.fsync()
         self._disk.fsync_dir(self._directory)
+        self._probe.claim("D5", self._directory)
         self._segments.append(number)
         self._base = base
         self._size = SEGMENT_HEADER_BYTES

@@ -49,6 +49,19 @@ class MountedDisks:
             if isinstance(outcome, BaseException):
                 raise outcome
 
+    async def try_open(self, folders: Mapping[str, Path]) -> bool:
+        """Mount a disk in every folder, or else in none; return whether they are mounted."""
+        try:
+            await self.open(folders)
+        except WorldFailed:
+            self.ledgers.clear()
+            while self._disks:
+                _, disk = self._disks.popitem()
+                disk.close()
+                shutil.rmtree(disk.source, ignore_errors=True)
+            return False
+        return True
+
     def of(self, node: str) -> PowerDisk:
         """Return a node's disk. Raises WorldFailed if the world is not up."""
         if node not in self._disks:
@@ -113,6 +126,7 @@ class NodeDisk:
         if self._mounted is None:
             return config
         self._mounted.power_on(self._node)
+        self._mounted.ledgers[self._node].incarnation = config.node.incarnation
         return msgspec.structs.replace(config, undo_log=False, mounted=True)
 
     def lose_power(self) -> None:

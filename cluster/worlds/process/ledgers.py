@@ -26,6 +26,8 @@ class LedgerFile:
         self._path = path
         self._sequence = 0
         self._losses = 0
+        self.incarnation = 0
+        """That of the node which has made the records since the last part."""
 
     def put_aside(self, disk: PowerDisk) -> None:
         """Save the records since the last call. Nothing may use `disk` meanwhile.
@@ -40,7 +42,7 @@ class LedgerFile:
         self._losses = losses
         self._sequence = records[-1].sequence
         with self._path.open("ab") as file:
-            file.write(msgspec.json.encode(LedgerPart(records, image)) + b"\n")
+            file.write(msgspec.json.encode(LedgerPart(records, image, self.incarnation)) + b"\n")
 
     def __iter__(self) -> Iterator[LedgerPart]:
         if not self._path.exists():

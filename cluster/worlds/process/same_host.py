@@ -34,6 +34,8 @@ class SameHostOptions(ProcessOptions, frozen=True, kw_only=True):
 
     power_disk: bool = False
     """Whether each node has a mounted disk that simulates power losses and faults; needs FUSE."""
+    try_power_disk: bool = False
+    """Whether nodes get such disks where they can be mounted, and else plain folders."""
     wall_clocks: bool = False
     """Whether the nodes' wall clocks can be set wrong; needs a C compiler at the first use."""
     kek: bytes = b""
@@ -48,12 +50,15 @@ class DisksAndClocks:
         """`owner` (user, group) runs the nodes, if that is not the owner of this process."""
         self.disks = MountedDisks(owner)
         self.clocks = WallClocks()
+        self.has_mounted_disks = options.power_disk
         self._options = options
 
     async def open(self, folders: Mapping[str, Path]) -> None:
         """Create disks and clocks in the nodes' folders. Raises WorldMissing and WorldFailed."""
         if self._options.power_disk:
             await self.disks.open(folders)
+        elif self._options.try_power_disk:
+            self.has_mounted_disks = await self.disks.try_open(folders)
         if self._options.wall_clocks:
             self.clocks.open(folders)
 
@@ -64,7 +69,7 @@ class DisksAndClocks:
 
     def disk(self, node: str, folder: Path) -> NodeDisk:
         """Return the disk of a node with the folder `folder`."""
-        return NodeDisk(node, folder / "data", self.disks if self._options.power_disk else None)
+        return NodeDisk(node, folder / "data", self.disks if self.has_mounted_disks else None)
 
     def environment(self, home: str) -> dict[str, str]:
         """Return the environment variables for a node that sees its folder as `home`."""
@@ -92,7 +97,6 @@ class SameHostWorld(ProcessWorld):
         """`surroundings` must be the object that `site` opens and closes."""
         super().__init__(nodes, directory=directory, config=config, options=options, site=site)
         self._surroundings = surroundings
-        self._mounted = options.power_disk
         self._limits: dict[str, Limits] = {}
         self._directories = DataDirectories({n.name: n.directory for n in self._nodes.values()})
         self.capabilities |= {"file-faults", "limit-files"}
@@ -113,7 +117,7 @@ class SameHostWorld(ProcessWorld):
 
     async def damage(self, node: str, damage: FileDamage) -> dict[str, Any]:
         affected = require_stopped(self, node, damage)
-        if self._mounted:
+        if self._surroundings.has_mounted_disks:
             for name in affected:
                 self._surroundings.disks.power_on(name)
         done = await asyncio.to_thread(self._directories.damage, affected, damage)

@@ -29,7 +29,7 @@ class WorldObserver(Protocol):
 
 
 class _ObservedDisk(SimDisk):
-    """A disk that reports crash points to the observer, through the method that ledgers use."""
+    """A disk that reports crash points to the observer."""
 
     def __init__(self, world: ObservedWorld, node: str, **costs: int) -> None:
         super().__init__(**costs)
@@ -37,10 +37,7 @@ class _ObservedDisk(SimDisk):
         self._node = node
 
     def mark(self, point: str, entry: str) -> None:
-        """See `NodeProbe`.
-
-        `entry` is the entry being processed, and begins with the group: ``g0/17``.
-        """
+        super().mark(point, entry)
         group = int(entry.partition("/")[0].removeprefix("g"))
         world = self._world
         world.watcher.passed(self._node, group, point, self, world.configs[self._node])

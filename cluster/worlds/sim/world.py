@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.entry_writes import EntryWrites
 from cluster.reference.machine.components import Components
 from cluster.reference.node.clock import NodeClock, WallClock
 from cluster.reference.node.config import NodeConfig
@@ -136,6 +137,8 @@ class SimWorld:
         self.kernel = Kernel()
         self.tape = tape
         self.network = Network(options.link, tape)
+        self.entry_writes: dict[tuple[str, int], EntryWrites] = {}
+        """(node, incarnation) -> what its disk has seen."""
         self._config = config
         self._parts = parts
         self._options = options
@@ -256,6 +259,7 @@ class SimWorld:
         if slot.node is not None:
             return  # Another call has started it meanwhile.
         slot.incarnation += 1
+        slot.disk.entry_writes = self.entry_writes[node, slot.incarnation] = EntryWrites()
         slot.exit_code = None
         slot.busy_until_ns = 0
         config = msgspec.structs.replace(

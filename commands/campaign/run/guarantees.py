@@ -14,6 +14,7 @@ import msgspec
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.plan import ALWAYS, EXACT, make_plan
+from commands.campaign.run.world_abilities import ON_THIS_MACHINE
 from harness.run_result import RunResult
 from harness.scenario import Scenario
 
@@ -26,9 +27,9 @@ GUARANTEES: Final = {
 }
 """The fact that shows that a guarantee was exercised -> the guarantee."""
 
-EARNING: Final = {"durability": "data", "poison": "rollback"}
+EARNING: Final = {"durability": "data", "poison": "rollback", "rollback": "after-snapshot"}
 """Options under which one run exercises every guarantee: restarts replay registrations onto their
-rows, and a rollback ends the run.
+rows, and the rollback of such a row ends the run.
 """
 
 
@@ -53,6 +54,15 @@ def standing_alone(scenario: Scenario) -> Scenario:
     return msgspec.structs.replace(
         scenario, options={**options, **scenario.options}, stimuli={**needed, **scenario.stimuli}
     )
+
+
+def prefers_mounted_disks(scenario: Scenario) -> bool:
+    """Return whether the real nodes of `scenario` get mounted disks unasked, where they can.
+
+    Only such a disk sees for itself whether a write was synced, and whether a replay wrote.
+    """
+    is_here = scenario.world in ON_THIS_MACHINE
+    return scenario.workload == _WORKLOAD and is_here and "disk" not in scenario.options
 
 
 def with_gaps(finished: Finished) -> Finished:

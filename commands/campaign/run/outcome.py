@@ -8,6 +8,7 @@ from typing import Any, BinaryIO
 
 import msgspec
 
+from cluster.entry_writes import WritesByIncarnation
 from cluster.ledger import LedgerPart
 from cluster.trace import Event
 from cluster.worlds.world import World
@@ -64,6 +65,7 @@ def judge_run(
     raft: Checker | None,
     draws: dict[str, list[int]],
     ledgers: Mapping[str, Iterable[LedgerPart]] = MappingProxyType({}),
+    entry_writes: WritesByIncarnation = MappingProxyType({}),
     acceptance: Acceptance | None = None,
     **about_the_run: Any,
 ) -> Finished:
@@ -81,6 +83,7 @@ def judge_run(
         options=plan.test.options,
         final_state=state,
         ledgers=ledgers,
+        entry_writes=entry_writes,
         is_cut_off=any(isinstance(one, Unfinished) for one in plan.test.checkers),
     )
     judgement = judge(

@@ -34,6 +34,7 @@ from cluster.worlds.ssh.system_hosts import RemoteHosts
 from cluster.worlds.ssh.world import SshOptions, SshWorld
 from cluster.worlds.system.hosts import SystemHosts
 from commands.campaign.run.cleanup import clean_up_killed_runs
+from commands.campaign.run.guarantees import prefers_mounted_disks
 from commands.campaign.run.images import files_of, image_sources
 from commands.campaign.run.plan import Plan
 from commands.campaign.run.shared_plan import node_names
@@ -103,6 +104,8 @@ def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> P
         "power_disk": scenario.options.get("disk") == "mounted",
         "wall_clocks": "realtime" in plan.needs,
     }
+    if prefers_mounted_disks(scenario):
+        options["try_power_disk"] = True
     if plan.surroundings.kek:
         options["kek"] = plan.surroundings.kek
     if scenario.bug or compat:

@@ -47,6 +47,7 @@ from nemesis.episodes.schedule import EPISODES
 from nemesis.last_write import LastWriteNemesis
 from nemesis.membership import SPARES, MembershipNemesis
 from nemesis.package import Package
+from nemesis.snapshot import SnapshotNemesis
 from nemesis.trigger_validation import points_to_watch
 from workloads.catalogue import WORKLOADS
 from workloads.exact import continued, exact_load
@@ -109,7 +110,8 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
     if EPISODES in named:
         about["made_of"] = _made_of(scenario, named, asked)
         named = asked = [EPISODES]
-    names = _swarm(tape.stream("swarm"), named, asked) if named else _enabled(draw, entry.nemeses)
+    usual = (*entry.nemeses, "disk") if given.get("failing_disks") else entry.nemeses
+    names = _swarm(tape.stream("swarm"), named, asked) if named else _enabled(draw, usual)
     spares = _spares(scenario, about.get("made_of") or names)
     all_nodes = (*nodes, *spares)
     intervals_s: dict[str, float] = {}
@@ -262,7 +264,7 @@ def _random_faults(
     rare = options.get("interval_s", FREQUENT_S) >= FREQUENT_S
     package = with_ending(
         random_packages(names, options, intervals_s),
-        [CatchUpNemesis(), LastWriteNemesis()],
+        [CatchUpNemesis(), LastWriteNemesis(), SnapshotNemesis()],
         first=asked if by_user or rare else (),
     )
     faults = aimed(package.generator, options["groups"])

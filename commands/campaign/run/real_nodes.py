@@ -8,6 +8,7 @@ import time
 from functools import partial
 from typing import Any
 
+from cluster.entry_writes import writes_in
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.process.log_watch import LogWatch
 from cluster.worlds.ssh.addresses import SshAccess
@@ -70,6 +71,7 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
         raft=RaftChecker(),
         draws=tape.draws(),
         ledgers=world.ledgers(),
+        entry_writes=writes_in(world.ledgers()),
         fingerprint="",
         duration_ns=world.now_ns(),
     )

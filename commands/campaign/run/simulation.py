@@ -119,6 +119,7 @@ def simulate_plan(
         state=state,
         raft=_Online(invariants),
         draws=tape.draws(),
+        entry_writes=world.entry_writes,
         fingerprint=_fingerprint(world, journal.operations),
         duration_ns=world.now_ns(),
         events=world.kernel.events,

@@ -33,6 +33,7 @@ CALM: dict[str, Any] = {
     "delay_min_ms": 1,
     "delay_max_ms": 1,
     "poison": "none",
+    "rollback": "at-once",
     "halt_strike": "none",
     "insists": False,
     "log_entries_kept": 0,

@@ -13,7 +13,8 @@ that applied entries are in the store.
   after a power loss match its ledger (`harness.checkers.durability.disk_ledgers`)?
 
 ``lost_sync_writes`` counts acknowledged operations that are missing, ``acked_synced_by_ledger``
-those for which a ledger shows the sync that made them durable.
+those for which a ledger shows the sync that made them durable. ``acked_on_trust`` counts those on
+plain folders, where a power loss takes only what the node itself has not reported as synced.
 """
 
 from collections import defaultdict
@@ -72,7 +73,13 @@ class Durability:
 
     name = "durability"
     traits = Traits(
-        ticks=(Tick("synced writes survived", "{acked_sync_writes} of {acked_sync_writes}"),),
+        ticks=(
+            Tick(
+                "synced writes survived",
+                "{acked_sync_writes} of {acked_sync_writes}",
+                caveat="the fsyncs of {acked_on_trust} taken on trust, without mounted disks",
+            ),
+        ),
         is_about_crashes=True,
     )
     needs_trace = True
@@ -100,6 +107,9 @@ class Durability:
             "false_claims": trace.false_claims,
             "images_judged": trace.images,
         }
+        # Mounted disks on other hosts keep their ledgers there.
+        if not (run.entry_writes or run.ledgers or run.options.get("disk") == "mounted"):
+            facts["acked_on_trust"] = lost.acknowledged
         if run.ledgers:
             facts |= {
                 "acked_synced_by_ledger": lost.synced,

@@ -13,9 +13,8 @@ Enough voters must halt that the others are no quorum. More cannot be required: 
 no longer sends messages, and its last ones may be lost. Half of an even number of voters can then
 neither learn that the entry is committed nor elect a leader that would tell them.
 
-A poison must halt so many voters that the others are no majority. It need not halt all: of four
-voters, two may miss the leader's last messages, and can then neither learn of the halt nor elect a
-leader.
+Whether a replay or a halt wrote nothing is asked of the node's disk. ``noops_on_trust`` counts the
+replays that no disk has seen, for which only the node's own report is checked.
 """
 
 from collections import Counter, defaultdict
@@ -81,6 +80,7 @@ class RegistryModel:
             Tick(
                 "replays of an equal epoch changed nothing",
                 "{replayed_noops} of {replayed_noops}, older epochs included",
+                caveat="{noops_on_trust} taken on trust, without a disk's ledger",
             ),
             Tick("rollbacks halted the replica", "{rollbacks_halted} of {rollbacks_halted}"),
         ),
@@ -196,6 +196,8 @@ class _RunCheck:
             self._facts["replayed_entries"] += 1
             self._facts["replayed_registrations"] += registration
             self._facts["replayed_noops"] += event.decision in _NOOPS
+            if event.decision in _NOOPS and self._disk_writes(event) is None:
+                self._facts["noops_on_trust"] += 1
         if event.decision == "halt":
             self._check_halt(event, replica)
             return
@@ -264,6 +266,13 @@ class _RunCheck:
                     f"epoch {version.last_epoch} must change nothing"
                 )
                 self._violation("replay-changes-nothing", what, event)
+            elif self._disk_writes(event):
+                what = (
+                    f"{event.node} wrote to its disk or synced it at entry {event.index}, where "
+                    f"epoch {event.epoch_entry} of {self._writer_text(event)} over epoch "
+                    f"{version.last_epoch} must write nothing"
+                )
+                self._violation("replay-changes-nothing", what, event)
         elif event.decision != decision or event.row_after != expected.after.row:
             what = (
                 f"{event.node} decided {event.decision} at entry {event.index} "
@@ -272,6 +281,11 @@ class _RunCheck:
                 f"expected {decision} and {expected.after.row.hex()}"
             )
             self._violation("state-matches-log", what, event)
+
+    def _disk_writes(self, event: Applied | Halted) -> int | None:
+        """Return the writes and syncs that the disk saw during an entry; None if it is unknown."""
+        writes = self._run.entry_writes.get((event.node, event.incarnation))
+        return None if writes is None else writes.count(event.group, event.index)
 
     def _check_key_change(
         self, event: Applied, expected: Expectation, replica: ReplicaState
@@ -363,6 +377,9 @@ class _RunCheck:
         replica.poisoned_at = event.index
         if isinstance(event, Applied) and (event.row_writes or event.row_after != event.row_before):
             what = f"{event.node} halted at entry {event.index} ({kind}) but changed the row"
+            self._violation(_INVARIANT_OF_KIND[kind], what, event)
+        elif self._disk_writes(event):
+            what = f"{event.node} halted at entry {event.index} ({kind}) but wrote to its disk"
             self._violation(_INVARIANT_OF_KIND[kind], what, event)
 
     def _report_unexpected_halt(

@@ -1,8 +1,8 @@
 """Checks that an operation succeeds soon after the last fault was undone, and that the cluster
 takes the write that ends the run (`nemesis.last_write`).
 
-The last action of the nemesis counts as "the heal", except that write and waiting for the cluster
-to catch up, which undo nothing. A run without one is judged from its start. Only operations invoked
+The last action of the nemesis before that write counts as "the heal", except waiting for the
+cluster to catch up. A run without one is judged from its start. Only operations invoked
 after the heal count and, where the scenario poisons the cluster, only those before the poison. The
 limit starts at the first such operation, because the run may first have waited until the cluster
 caught up. A run that ended before the limit without a success is unknown.
@@ -43,12 +43,14 @@ def rejoin_limit_ns(first_start_ns: int) -> int:
 
 
 def healed_at_ns(history: Sequence[Operation]) -> int:
-    """Return when the nemesis last acted (except waiting) before any poison; 0 if it never did."""
+    """Return when the nemesis last acted (except waiting) before the last write and any poison; 0
+    if it never did. A later restart must not count: it could cure a node that was stuck.
+    """
     healed_ns = 0
     for operation in history:
-        if operation.f == "propose_raw":
+        if operation.f in ("propose_raw", LAST_WRITE):
             break
-        if operation.process == NEMESIS and operation.f not in (CATCH_UP, LAST_WRITE):
+        if operation.process == NEMESIS and operation.f != CATCH_UP:
             healed_ns = max(healed_ns, operation.time_ns)
     return healed_ns
 

@@ -212,6 +212,20 @@ def test_a_poison_before_any_fault_is_the_moment_that_counts():
     assert Liveness(LIMIT_NS).check(run).valid is True
 
 
+def test_a_restart_after_the_last_write_is_no_heal():
+    """It belongs to the ending, and has cured a node that was behind for longer than the limit."""
+    steps = {"start": HEALED_NS, "last-write": 200, "kill": 300}
+    history = [Operation(process=NEMESIS, type="info", f=f, time_ns=at) for f, at in steps.items()]
+    trace = [
+        configured("n1"),
+        Committed(**incarnation("n1", 90), index=5, term=1),
+        applied("n1", 5, 310),
+    ]
+    run = Run(nodes=NODES, history=history, trace=trace, options={}, final_state={})
+
+    assert Liveness(LIMIT_NS).check(run).valid is False
+
+
 def test_only_members_must_catch_up():
     """n3 has left, or waits to be added."""
     assert judged(voters=("n1", "n2")).valid is True

@@ -28,7 +28,7 @@ for module, names in {
             delattr(module, name)
 if __name__ == "__main__":
     from commands.cli import main, run
-    run.SEEDS = 20
+    run.SEEDS = run.MAIN_JOB_SEEDS = 20
     sys.exit(main())
 """
 

@@ -17,8 +17,10 @@ from harness.checkers.run.named_faults import NamedFaults
 from harness.scenario import PROFILE, Scenario, load_scenario
 from workloads.catalogue import ON_REFERENCE, WORKLOADS
 
-NO_SETTINGS = {EXACT, CLOSING, "operations", "disk"}
-"""Options that list operations, and one that only real nodes have."""
+NO_SETTINGS = {EXACT, CLOSING, "operations", "disk", "failing_disks"}
+"""Options that list operations, one that only real nodes have, and one for a nemesis that profiles
+name themselves.
+"""
 
 
 def drawn_runs(workload: str, seeds: int, **given: Any) -> list[Scenario]:

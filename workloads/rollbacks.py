@@ -1,0 +1,88 @@
+"""The rollback at the end of the workload ``registry``, drawn from the rows that its load has made.
+
+A rollback halts the cluster, so a run has only one. The seeds differ in its row, its epoch, and in
+what the replicas go through between the row's last change and the rollback.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Any, Final
+
+import msgspec
+
+from cluster.reference.encryption.registry_rows import (
+    RegistryKeyMalformed,
+    RegistryRow,
+    RegistryValueMalformed,
+    decode_key,
+    decode_row,
+)
+from harness.generator import PENDING, SECOND_NS, Answer, Context, Generator, sleep
+from harness.history.operation import Operation
+
+_SNAPSHOT: Final = ({"f": "snapshot", "value": {}}, sleep(SECOND_NS // 2))
+
+FAULTS_BEFORE: Final = {
+    "at-once": (),
+    "after-kill": ({"f": "kill"}, {"f": "start"}),
+    "after-power-loss": ({"f": "power-loss"}, {"f": "start"}),
+    "after-snapshot": _SNAPSHOT,
+    "after-restore": (*_SNAPSHOT, {"f": "reconfigure", "value": {"durability": "snapshot"}}),
+}
+"""Value of the option ``rollback`` -> what happens to all nodes before it.
+
+With the durability ``snapshot`` a node rebuilds its store from its snapshot when it starts.
+"""
+
+
+def draw_rollback(states: Mapping[str, Any], below: Callable[[int], int]) -> dict[str, int] | None:
+    """Return a registration below the epoch of a row, or None if no row has an epoch above 0.
+
+    `states` is the result of ``read-rows``. `below(n)` draws a number in [0, n).
+    """
+    rows = [(dek_id, row) for dek_id, row in _newest_rows(states) if row.last_seen_epoch]
+    if not rows:
+        return None
+    dek_id, row = rows[below(len(rows))]
+    first, last = row.first_seen_epoch, row.last_seen_epoch
+    # Wrong comparisons show at the edges, which get half of the draws.
+    edges = sorted({epoch for epoch in (0, first - 1, first, last - 1) if 0 <= epoch < last})
+    epoch = edges[below(len(edges))] if below(2) else below(last)
+    return {"dek_id": dek_id, "full_node_id": row.full_node_id, "epoch": epoch}
+
+
+def _newest_rows(states: Mapping[str, Any]) -> list[tuple[int, RegistryRow]]:
+    """Return the data keys and rows of the node that has applied most."""
+    if not states:
+        return []
+    newest = max(states.values(), key=lambda state: state["applied"])
+    rows = []
+    for key, value in sorted(newest["rows"].items()):
+        # A fault may have damaged a row on purpose; the checkers judge that.
+        with suppress(RegistryKeyMalformed, RegistryValueMalformed):
+            dek_id, _ = decode_key(bytes.fromhex(key))
+            rows.append((dek_id, decode_row(bytes.fromhex(value))))
+    return rows
+
+
+class WithRollback(msgspec.Struct, frozen=True):
+    """A generator: `read` reads the rows, and `then` goes on with the result of `draw_rollback`."""
+
+    read: Generator
+    then: Callable[[dict[str, int] | None], Generator]
+    has_asked: bool = False
+    """Until then, a read that completes is that of the phase before."""
+
+    def operation(self, context: Context) -> Answer:
+        answer = self.read.operation(context)
+        if answer is None or answer is PENDING:
+            return PENDING
+        item, rest = answer
+        return item, WithRollback(rest, self.then, has_asked=True)
+
+    def update(self, context: Context, event: Operation) -> Generator:
+        if not self.has_asked or event.type == "invoke":
+            return self
+        return self.then(draw_rollback(event.value or {}, context.random.below))
