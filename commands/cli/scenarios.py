@@ -28,8 +28,8 @@ MAIN_JOB: Final = {
 """World -> further defaults of ``reprise run`` without a workload.
 
 On real processes one run must itself show every guarantee: replays without effect, a rollback that
-halts, and synced writes that survive. In simulation many seeds do so together, and some have failing
-disks: a write whose fsync has failed must not be acknowledged.
+halts, and synced writes that survive. In simulation many seeds do so together, and some have
+failing disks: a write whose fsync has failed must not be acknowledged.
 """
 
 

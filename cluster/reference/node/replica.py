@@ -521,6 +521,7 @@ class Replica(GroupState):
         except LogFailed as error:
             # A disk that failed the store may fail the log too. The halt came first: report it.
             raise self.halted from error
+        probe.claim("D5", f"g{self.group}/wal")
         raise self.halted
 
     def _finish_transfer(self, transfer: PendingTransfer, now_ns: int) -> None:

@@ -59,6 +59,7 @@ class StoreDirectory:
             self._disk.rename(self._temporary, self._path)
             probe.reach("inst.temp_renamed_to_live")
             self._disk.fsync_dir(self._parent)
+            probe.claim("D9", self._path)
             self._remove(self._backup)
             self._disk.fsync_dir(self._parent)
         except OSError as error:

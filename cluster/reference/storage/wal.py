@@ -93,6 +93,7 @@ class WriteAheadLog:
         except OSError as error:
             log.close()
             log._fail(error)
+        probe.claim("D5", directory)
         return log, records
 
     @property

@@ -58,7 +58,7 @@ def test_replace_swaps_the_whole_store(striking):
     assert new.scan(b"") == NEW
     assert new.applied_index() == 9
     assert disk.list("g0") == ["store"]
-    assert probe.claims == [("D9", "g0/store")]
+    assert probe.claims == [("D9", "g0/store")] * 2  # before the backup goes, and at the end
     assert probe.false_claims == []
     assert [point for point in probe.reached if point.startswith("inst.")] == POINTS
     with pytest.raises(StoreFailed):

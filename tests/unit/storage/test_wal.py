@@ -61,11 +61,25 @@ def test_records_come_back_in_order():
     assert open_log(disk)[1] == [(1, b"a"), (255, b""), (0, b"b" * 1000)]
 
 
+def test_a_new_segment_and_a_recovered_log_are_claimed(striking):
+    """The next append would sync both, and so hide a sync that is missing here."""
+    disk = SimDisk()
+    probe = striking(disk)
+    log, _ = open_log(disk, probe)
+    log.append([(1, b"a")], sync=False)
+    disk.kill()
+    open_log(disk, probe)
+
+    assert probe.claims == [("D5", "raft")] * 3
+    assert probe.false_claims == []
+
+
 def test_a_synced_append_is_claimed_and_true(striking):
     """After a synced append D5 is claimed for the directory, and nothing below it is un-synced."""
     disk = SimDisk()
     probe = striking(disk)
     log, _ = open_log(disk, probe)
+    probe.claims.clear()
     log.append([(1, b"a")], sync=True)
     log.append([(1, b"b")], sync=False)
     log.sync()
@@ -79,6 +93,7 @@ def test_an_unsynced_append_claims_nothing(striking):
     disk = SimDisk()
     probe = striking(disk)
     log, _ = open_log(disk, probe)
+    probe.claims.clear()
     log.append([(1, b"a")], sync=False)
 
     assert probe.claims == []
