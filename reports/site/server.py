@@ -20,7 +20,7 @@ from typing import Final
 from urllib.parse import quote
 
 from flask import Flask, Response, abort, request, send_file
-from werkzeug.serving import BaseWSGIServer, ThreadedWSGIServer, WSGIRequestHandler
+from werkzeug import serving
 
 from harness.errors import HarnessError, UserMistake
 from harness.store import Store
@@ -198,14 +198,14 @@ def _list_page(
     )
 
 
-class _QuietHandler(WSGIRequestHandler):
+class _QuietHandler(serving.WSGIRequestHandler):
     """Answers requests without a line for each."""
 
     def log_request(self, code: int | str = "-", size: int | str = "-") -> None:
         """Do nothing."""
 
 
-def make_server(root: Path, host: str, port: int) -> BaseWSGIServer:
+def make_server(root: Path, host: str, port: int) -> serving.BaseWSGIServer:
     """Return a server that listens on `host` and `port`. Raise UserMistake if the port is
     in use.
     """
@@ -219,6 +219,11 @@ def make_server(root: Path, host: str, port: int) -> BaseWSGIServer:
         raise UserMistake(f"cannot serve at port {port}: {error.strerror}; choose --port") from None
     with listener:
         # The server duplicates the descriptor.
-        return ThreadedWSGIServer(
-            host, listener.getsockname()[1], make_app(root), _QuietHandler, fd=listener.fileno()
+        return serving.make_server(
+            host,
+            listener.getsockname()[1],
+            make_app(root),
+            threaded=True,
+            request_handler=_QuietHandler,
+            fd=listener.fileno(),
         )

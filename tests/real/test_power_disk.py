@@ -253,6 +253,35 @@ def test_odd_names_and_kinds_of_files(disk):
     assert r"\xff\xfe" in {record.path for record in disk.ledger()}
 
 
+def test_cp_and_touch_set_only_the_times_that_they_name(disk, tmp_path):
+    """`touch` passes UTIME_NOW for the present, and UTIME_OMIT for a time that stays."""
+    original, copy = tmp_path / "original", disk.mount / "copy"
+    original.touch()
+    os.utime(original, ns=(3_000_000_004, 5_000_000_006))
+    began_ns = time.time_ns()
+
+    def times_after(*command):
+        run(*command, copy)
+        times = copy.stat().st_atime_ns, copy.stat().st_mtime_ns
+        return ["now" if time_ns >= began_ns else time_ns for time_ns in times]
+
+    assert times_after("cp", "-p", original) == [3_000_000_004, 5_000_000_006]
+    assert times_after("touch", "-m") == [3_000_000_004, "now"]
+    # As a count of nanoseconds, this time equals UTIME_OMIT.
+    assert times_after("touch", "-m", "-d", "@1.073741822") == [3_000_000_004, 1_073_741_822]
+    assert times_after("touch", "-a") == ["now", 1_073_741_822]
+    assert times_after("touch") == ["now", "now"]
+
+
+def test_libfuse_3_is_loaded_whatever_mfusepy_prefers(require, tmp_path, monkeypatch):
+    """The name ``fuse`` is that of version 2."""
+    require("fuse", "lets any program lose its power")
+    monkeypatch.setenv("FUSE_LIBRARY_NAME", "fuse")
+
+    with mounted_disk(tmp_path) as disk:
+        assert "libfuse3.so" in Path(f"/proc/{disk._process.pid}/maps").read_text()
+
+
 def test_another_user_works_here(require, tmp_path):
     """A process that is not root owns what it makes, loses what it did not sync, and may not touch
     what is root's.

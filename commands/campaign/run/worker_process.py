@@ -18,9 +18,9 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from ctypes import c_bool
 from multiprocessing.connection import Connection
-from multiprocessing.util import register_after_fork
 from pathlib import Path
 from typing import Any, Final
+from weakref import WeakSet
 
 from commands.campaign.project.extensions import registered_files, reload
 from commands.campaign.run.cutting_off import STOP_FLAG
@@ -32,6 +32,8 @@ from harness.errors import HarnessError, RunFailed
 _CLEANUP_S: Final = 20.0
 """How long a run whose parent is gone may take to undo its faults."""
 _EXIT_S: Final = 0.25
+_parent_ends: WeakSet[Connection] = WeakSet()
+"""A forked worker closes its copies of these, or no worker would see that the parent is gone."""
 
 
 class WorkerDied(RunFailed):
@@ -49,8 +51,7 @@ class WorkerProcess:
         context: Any = multiprocessing.get_context(method)
         context.set_forkserver_preload([*preload])
         self.connection, theirs = multiprocessing.Pipe()
-        # A worker that kept a copy of our end would never see that we are gone.
-        register_after_fork(self.connection, Connection.close)
+        _parent_ends.add(self.connection)
         self.note = ProcessNote()
         # The fork server may be older than the user's files and this environment.
         given = (theirs, stop_flag, registered_files(), dict(os.environ), self.note.path)
@@ -98,6 +99,8 @@ def _serve(
 ) -> None:
     # Ctrl-C and `timeout` signal a whole group, but the parent decides how runs end.
     os.setpgid(0, 0)
+    for inherited in _parent_ends:
+        inherited.close()
     with suppress(OSError):  # they may be closed
         sys.stdout = os.fdopen(1, "w", buffering=1, errors="replace", closefd=False)
         sys.stderr = os.fdopen(2, "w", buffering=1, errors="replace", closefd=False)

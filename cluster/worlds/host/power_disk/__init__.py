@@ -12,7 +12,7 @@ everything that is not yet synced. A power loss restores that, by the rules of
 `recorder`         pure: the ledger, an ordered list of all writes, syncs, renames and marks
 `backing`          the real files: visible ones, removed ones that may come back, and the rollback
 `volume`           the operations of the file system, without FUSE
-`operations`       the callbacks for FUSE
+`operations`       the callbacks for FUSE; `libfuse` loads the library
 `held_caller`      keeps a thread in a slow fsync, while others write
 `crash_gate`       holds a program at its n-th operation, to kill it there
 `messages`         requests and replies between harness and daemon

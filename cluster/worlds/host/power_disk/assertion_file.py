@@ -12,9 +12,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-import mfusepy  # type: ignore[import-untyped]  # it has no types
-
 from cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write
+from cluster.worlds.host.power_disk import libfuse
 from cluster.worlds.host.power_disk.operations import Operations
 from cluster.worlds.host.power_disk.volume import Volume
 
@@ -47,7 +46,7 @@ class WithAssertionFile(Operations):
     def write(self, path: str, data: bytes, offset: int, fh: int, flags: int | None = None) -> int:
         if fh != _HANDLE:
             return super().write(path, data, offset, fh, flags)
-        write = Write(time.monotonic_ns(), mfusepy.fuse_get_context()[2], data)
+        write = Write(time.monotonic_ns(), libfuse.fuse_get_context()[2], data)
         with self._record.open("ab") as record:  # its reader removes it
             record.write(write.line())
         return len(data)

@@ -28,11 +28,11 @@ from contextlib import contextmanager
 from functools import partial, wraps
 from typing import Any, ParamSpec, TypeVar, cast
 
-import mfusepy  # type: ignore[import-untyped]  # it has no types
 import msgspec
 
 from cluster.ledger import legible
 from cluster.mount_protocol import MARK, NO_DATA, POWER_OFF, UNSYNCED_FILE, UnsyncedWork
+from cluster.worlds.host.power_disk import libfuse
 from cluster.worlds.host.power_disk.caller import is_killed, span_to_sync
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.held_caller import hold
@@ -312,7 +312,7 @@ class Operations:
         span = None
         # Asking halves the speed of a log, whose one append no range divides.
         if changes > 1 or (changes and inode in self._ranged.values()):
-            span = span_to_sync(mfusepy.fuse_get_context()[2], inode)
+            span = span_to_sync(libfuse.fuse_get_context()[2], inode)
         self._end_sync(path[1:], self.volume.begin_sync(fh, data_only=data_only, span=span), held)
 
     @_operation
@@ -338,7 +338,7 @@ class Operations:
         if not delay_ns:
             yield None
             return
-        caller, answered = mfusepy.fuse_get_context()[2], threading.Event()
+        caller, answered = libfuse.fuse_get_context()[2], threading.Event()
         held: list[tuple[Sync, int]] = []
         # A crash that is armed after an fsync must find that fsync stored.
         may_hold = not self.gate.awaits_end_of_sync
@@ -374,9 +374,11 @@ class Operations:
         return handle
 
 
-class _Fuse(mfusepy.FUSE):  # type: ignore[misc]  # it has no types
+class _Fuse(libfuse.FUSE):  # type: ignore[misc]  # it has no types
     """mfusepy's adapter, with what it lacks: flags of rename and write, exact times, uncached
     handles.
+
+    These methods are not its public interface, so pyproject.toml bounds its version.
     """
 
     def write(self, path: bytes, buf: Any, size: int, offset: int, fip: Any) -> int:
@@ -390,9 +392,10 @@ class _Fuse(mfusepy.FUSE):  # type: ignore[misc]  # it has no types
         return super().rename_fuse_3(old, new, flags) or 0
 
     def utimens_fuse_3(self, path: bytes, buf: Any, fip: Any) -> None:
-        times = buf.contents
-        pairs = [(t.tv_sec, t.tv_nsec) for t in (times.actime, times.modtime)]
-        self.operations.utimens(path.decode(self.encoding, self.errors), tuple(pairs))
+        # libfuse passes `struct timespec[2]`, which releases of mfusepy declare differently.
+        numbers = ctypes.cast(buf, ctypes.POINTER(ctypes.c_long))
+        times = (numbers[0], numbers[1]), (numbers[2], numbers[3])
+        self.operations.utimens(path.decode(self.encoding, self.errors), times)
 
     def open(self, path: bytes, fip: Any) -> int:
         result = super().open(path, fip)
@@ -433,7 +436,7 @@ def _caller() -> Owner:
     """Return the owner of a new file. Only root can create files for other users."""
     if os.geteuid() != 0:
         return None
-    user, group, _ = mfusepy.fuse_get_context()
+    user, group, _ = libfuse.fuse_get_context()
     return user, group
 
 
