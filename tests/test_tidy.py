@@ -57,6 +57,7 @@ EDGES = {
     "cluster/worlds/host/files.py": "real files",
     "cluster/worlds/host/guard.py": "waits for the end of another process",
     "cluster/worlds/host/limits.py": "limits of real processes and disks",
+    "cluster/worlds/host/linux_calls.py": "system calls",
     "cluster/worlds/host/orphans.py": "ends real processes",
     "cluster/worlds/host/packet_queue.py": "starts the daemon that holds packets",
     "cluster/worlds/host/packet_queue_daemon.py": "packets of the kernel, in real time",
@@ -77,6 +78,7 @@ EDGES = {
         "holds a thread of FUSE until the harness releases it"
     ),
     "cluster/worlds/host/power_disk/held_caller.py": "traces a real thread for a real time",
+    "cluster/worlds/host/power_disk/libfuse.py": "a variable chooses the library",
     "cluster/worlds/host/power_disk/operations.py": "what FUSE calls",
     "cluster/worlds/host/power_disk/power_disk.py": "starts and ends a daemon",
     "cluster/worlds/host/power_disk/socket_name.py": (
@@ -252,6 +254,43 @@ def test_what_decides_touches_nothing() -> None:
 def test_edges_exist() -> None:
     """Every edge that is allowed for is there: the list does not outlive its reasons."""
     assert [edge for edge in EDGES if not (ROOT / edge).exists()] == []
+
+
+NOT_IN_EVERY_BUILD = re.compile(
+    r"os\.(RWF_\w+|MFD_\w+|P_PIDFD|copy_file_range|memfd_create|pidfd_open|posix_spawnp?)"
+    r"|signal\.pidfd_send_signal|fcntl\.F_\w*SEAL\w*|mmap\.MADV_FREE|select\.EPOLLEXCLUSIVE"
+    r"|socket\.(TCP_NOTSENT_LOWAT|SO_INCOMING_CPU|IPPROTO_MPTCP|IPV6_DONTFRAG|IPV6_\w*PATHMTU)"
+)
+"""What Debian's Python has and conda-forge's lacks; `posix_spawn` lacks its argument `setsid`."""
+
+
+def names_of_some_builds(module: ast.Module) -> list[str]:
+    """The names in a module that not every build of Python has."""
+    names = []
+    for node in ast.walk(module):
+        if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name):
+            names.append(f"{node.value.id}.{node.attr}")
+        elif isinstance(node, ast.ImportFrom):
+            names += [f"{node.module}.{alias.name}" for alias in node.names]
+    return [*filter(NOT_IN_EVERY_BUILD.fullmatch, names)]
+
+
+@pytest.mark.slow
+def test_nothing_needs_a_certain_build_of_python() -> None:
+    """Calls and constants that a build may lack come from `cluster.worlds.host.linux_calls`."""
+    uses = [
+        f"{name(path)}: {used}"
+        for path in [*sources(*PACKAGES, "examples", "installation"), *ROOT.glob("reprise*.py")]
+        for used in names_of_some_builds(tree(path))
+    ]
+
+    assert uses == []
+
+
+@pytest.mark.parametrize("code", ["os.pidfd_open(1)", "from os import O_SYNC, RWF_SYNC"])
+def test_a_name_of_some_builds_is_seen(code: str) -> None:
+    """The rule above sees the ways in which it is usually broken."""
+    assert len(names_of_some_builds(ast.parse(code))) == 1
 
 
 class SetIteration(ast.NodeVisitor):

@@ -16,6 +16,8 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import NoReturn
 
+from cluster.worlds.host import linux_calls
+
 _VARIABLE = "REPRISE_PROCESS_NOTE"
 _ENDED = b"\nended\n"
 _PASSED_ON = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT}
@@ -55,7 +57,7 @@ def _note_end(path: str) -> None:
 
 def _fork(system: str) -> str:
     """Return the path of the note in the child; the parent does not return."""
-    note, parent = os.memfd_create("note", 0), os.getpid()
+    note, parent = linux_calls.memfd_create("note", 0), os.getpid()
     path = f"/proc/{parent}/fd/{note}"
     has_threads = len([*Path("/proc/self/task").iterdir()]) > 1
     for stream in filter(None, (sys.stdout, sys.stderr)):

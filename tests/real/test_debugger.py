@@ -19,6 +19,7 @@ from pathlib import Path
 import pytest
 from lockstep_lab import ending_of, start
 
+from cluster.worlds.host import linux_calls
 from cluster.worlds.lockstep.hosts import SUPERVISOR
 from commands.campaign.repeating.debuggers import stopped_processes
 from commands.cli import main
@@ -90,7 +91,7 @@ class Session:
             self.text += line
         self.summary = json.loads(line)
         self.processes = self.summary["processes"]
-        self.handles = [os.pidfd_open(one["pid"]) for one in self.processes]
+        self.handles = [linux_calls.pidfd_open(one["pid"]) for one in self.processes]
         self.prompt = command.stderr.readline()
 
     def ended(self, timeout_s: float = 0) -> bool:

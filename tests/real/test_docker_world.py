@@ -23,6 +23,7 @@ from cluster.worlds.docker.daemon import connect
 from cluster.worlds.docker.exit_status import exit_code_of
 from cluster.worlds.docker.image import USER_ID, node_image
 from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
+from cluster.worlds.host import linux_calls
 from cluster.worlds.world import DiskFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -166,7 +167,7 @@ def test_the_kernel_reports_the_exit_code_of_another_process(script, code):
     supports that.
     """
     process = subprocess.Popen(["sh", "-c", script])
-    descriptor = os.pidfd_open(process.pid)
+    descriptor = linux_calls.pidfd_open(process.pid)
     before = exit_code_of(descriptor)
     process.wait()
     after = exit_code_of(descriptor)

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 from cluster.worlds.docker.exit_status import exit_code_of
 from cluster.worlds.docker.waits import DAEMON_S
 from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
+from cluster.worlds.host import linux_calls
 from cluster.worlds.process.host import AwaitedProcess, ExitCallback
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ class ContainerProcess(AwaitedProcess):
         """See `ProcessHandle`. Does nothing if the process has exited."""
         if self._descriptor >= 0:
             with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(self._descriptor, number)
+                linux_calls.pidfd_send_signal(self._descriptor, number)
 
     def _exited(self) -> None:
         asyncio.get_running_loop().remove_reader(self._descriptor)
@@ -100,7 +101,7 @@ def _open(pid: int, container: str) -> int:
     if pid == 0:
         return -1
     try:
-        descriptor = os.pidfd_open(pid)
+        descriptor = linux_calls.pidfd_open(pid)
     except ProcessLookupError:
         return -1
     try:

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from cluster.worlds.docker.waits import DAEMON_S
 from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
+from cluster.worlds.host import linux_calls
 from cluster.worlds.isolated.process import members_of, process_space
 
 if TYPE_CHECKING:
@@ -67,10 +68,10 @@ class FollowedProgram:
     def _send(self, pid: int, number: int) -> None:
         """Signal a process of the container; another one that has its number now gets nothing."""
         with suppress(OSError):
-            descriptor = os.pidfd_open(pid)
+            descriptor = linux_calls.pidfd_open(pid)
             try:
                 if self.space and process_space(pid) == self.space:
-                    signal.pidfd_send_signal(descriptor, number)
+                    linux_calls.pidfd_send_signal(descriptor, number)
             finally:
                 os.close(descriptor)
 
@@ -166,7 +167,7 @@ def _await_readable(descriptor: int, timeout_s: float | None = None) -> bool:
 def _descriptor_of(pid: int) -> int:
     """Return a descriptor of the first process of a container; -1: it has ended."""
     try:
-        return os.pidfd_open(pid) if pid else -1
+        return linux_calls.pidfd_open(pid) if pid else -1
     except ProcessLookupError:
         return -1
 

@@ -27,10 +27,13 @@ import sys
 TYPE_CHECKING = False
 """As in `typing`, whose import would take a third of the start."""
 if TYPE_CHECKING or __package__:
+    from cluster.worlds.host import linux_calls
     from cluster.worlds.images import entering
 else:
     sys.path.append(os.path.join(os.path.dirname(__file__), "../images"))
+    sys.path.append(os.path.join(os.path.dirname(__file__), "../host"))
     import entering
+    import linux_calls
 
 if TYPE_CHECKING:
     from typing import NoReturn, NotRequired, TypedDict
@@ -153,7 +156,7 @@ def _output_to_pipe() -> tuple[int, int]:
 
 def _pass_on(pipe: int, log: int, child: int) -> None:
     """Copy from `pipe` to `log` until `child` has ended."""
-    end = os.pidfd_open(child)
+    end = linux_calls.pidfd_open(child)
     while pipe in (ready := select.select([pipe, end], [], [])[0]):
         os.write(log, os.read(pipe, _PIPE_BYTES))
         if end in ready:

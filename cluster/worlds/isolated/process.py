@@ -17,6 +17,7 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Protocol
 
+from cluster.worlds.host import linux_calls
 from cluster.worlds.isolated.namespaces import NetworkNamespace
 
 if TYPE_CHECKING:
@@ -95,7 +96,7 @@ class Program:
             self._meet_first()
             if self._first >= 0:
                 with suppress(ProcessLookupError):
-                    signal.pidfd_send_signal(self._first, signal.SIGKILL)
+                    linux_calls.pidfd_send_signal(self._first, signal.SIGKILL)
 
     def signal_all(self, number: signal.Signals) -> None:
         self._ask(number)
@@ -126,7 +127,7 @@ class Program:
         return [pid for pid in members_of(space) if pid != self._first_pid]
 
     def end(self) -> int:
-        return os.pidfd_open(self.pid)
+        return linux_calls.pidfd_open(self.pid)
 
     def wait(self, timeout_s: float | None = None) -> int:
         """Wait until all processes have ended; return the exit code of the program.
@@ -151,7 +152,7 @@ class Program:
             self._first_pid = int(self._output.readline() or -1)
             if self._first_pid > 0:
                 with suppress(ProcessLookupError):
-                    self._first = os.pidfd_open(self._first_pid)
+                    self._first = linux_calls.pidfd_open(self._first_pid)
 
     def _write(self, line: str) -> None:
         with suppress(BrokenPipeError):

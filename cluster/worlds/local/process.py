@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from cluster.worlds.host import linux_calls
 from cluster.worlds.host.programs import module_path
 from cluster.worlds.process.host import AwaitedProcess, ExitCallback
 
@@ -44,7 +45,7 @@ class NodeProcess(AwaitedProcess):
                 process_group=0,
             )
         self.pid = self._popen.pid
-        self._descriptor = os.pidfd_open(self.pid)
+        self._descriptor = linux_calls.pidfd_open(self.pid)
         asyncio.get_running_loop().add_reader(self._descriptor, self._exited)
 
     async def signal(self, number: signal.Signals) -> None:

@@ -10,6 +10,7 @@ from random import Random
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Protocol
 
+from cluster.worlds.host import linux_calls
 from cluster.worlds.lockstep.clocks import NodeClock
 from cluster.worlds.lockstep.linux import AT_CWD, GET_REGISTERS, SET_REGISTERS, int32, libc, ptrace
 from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, Handler, NotModelled
@@ -111,7 +112,7 @@ class Process:
         self.pid, self.program = pid, program
         self.threads: dict[int, Thread] = {}
         self.futexes: dict[int, list[Thread]] = {}
-        self.handle = os.pidfd_open(pid)
+        self.handle = linux_calls.pidfd_open(pid)
         self.memory = os.open(f"/proc/{pid}/mem", os.O_RDWR)
         self.signals_read = 0
         """The mask of the signals for which it may have a signalfd."""

@@ -9,6 +9,7 @@ import socket
 from socket import IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET
 from struct import pack
 
+from cluster.worlds.host import linux_calls
 from cluster.worlds.lockstep.borrowed_sockets import borrowed, is_udp, take_error
 from cluster.worlds.lockstep.guests import Thread
 from cluster.worlds.lockstep.linux import int32
@@ -77,13 +78,13 @@ _OF_REAL_MACHINE = {
     (SOL_SOCKET, 71): "SO_NETNS_COOKIE",
 }
 _ONLY_KEPT = """
-TCP_CORK TCP_DEFER_ACCEPT TCP_FASTOPEN TCP_LINGER2 TCP_MAXSEG TCP_NOTSENT_LOWAT TCP_SYNCNT
+TCP_CORK TCP_DEFER_ACCEPT TCP_FASTOPEN TCP_LINGER2 TCP_MAXSEG TCP_SYNCNT
 TCP_WINDOW_CLAMP SO_BINDTODEVICE SO_OOBINLINE SO_RCVLOWAT
 """
 _WITHOUT_EFFECT = {
     (IPPROTO_TCP if name.startswith("TCP") else SOL_SOCKET, getattr(socket, name)): name
     for name in _ONLY_KEPT.split()
-}
+} | {(IPPROTO_TCP, linux_calls.TCP_NOTSENT_LOWAT): "TCP_NOTSENT_LOWAT"}
 """Options of TCP sockets that are read back, and on Linux change what a program sees."""
 _NAMES_OF_TCP = range(1, 47)
 _VALUE_MAX = 256

@@ -14,6 +14,7 @@ from functools import partial
 from stat import S_IFCHR, S_IFDIR, S_IFMT, S_IFREG, S_IFSOCK
 from termios import FIONREAD
 
+from cluster.worlds.host import linux_calls
 from cluster.worlds.lockstep import messages
 from cluster.worlds.lockstep.assertion_files import AssertionFiles
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
@@ -34,12 +35,12 @@ _RECVFROM, _SENDTO, _SENDMSG = (NUMBERS[name] for name in ("recvfrom", "sendto",
 _SENDMMSG, _PWRITEV2 = NUMBERS["sendmmsg"], NUMBERS["pwritev2"]
 _VECTORED = frozenset(NUMBERS[name] for name in ("readv", "writev", "pwritev", "pwritev2"))
 _AT_OFFSET = frozenset(NUMBERS[name] for name in ("pwrite64", "pwritev", "pwritev2"))
-_APPEND, _NO_APPEND, _DONT_CACHE = 0x10, 0x20, 0x80
+_NO_APPEND, _DONT_CACHE = 0x20, 0x80
 _WRITE_FLAGS = {
-    os.RWF_DSYNC: os.O_DSYNC,
-    os.RWF_SYNC: os.O_SYNC,
-    _APPEND: os.O_APPEND,
-    **dict.fromkeys((os.RWF_HIPRI, os.RWF_NOWAIT, _NO_APPEND, _DONT_CACHE), 0),
+    linux_calls.RWF_DSYNC: os.O_DSYNC,
+    linux_calls.RWF_SYNC: os.O_SYNC,
+    linux_calls.RWF_APPEND: os.O_APPEND,
+    **dict.fromkeys((linux_calls.RWF_HIPRI, linux_calls.RWF_NOWAIT, _NO_APPEND, _DONT_CACHE), 0),
 }
 """Flag of pwritev2 that is accepted -> the flag of open that means the same."""
 MSG_DONTWAIT, MSG_PEEK, MSG_WAITALL = map(
@@ -202,7 +203,7 @@ class Streams:
             self._files.write(thread, copy, data, offset, flags)
         elif asked & ~sum(_WRITE_FLAGS):
             thread.answer(-errno.EOPNOTSUPP)
-        elif asked & _APPEND and asked & _NO_APPEND:
+        elif asked & linux_calls.RWF_APPEND and asked & _NO_APPEND:
             thread.answer(-errno.EINVAL)
         else:
             for flag, same in _WRITE_FLAGS.items():

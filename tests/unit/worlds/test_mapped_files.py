@@ -7,6 +7,7 @@ import os
 
 import pytest
 
+from cluster.worlds.host import linux_calls
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span
 from cluster.worlds.lockstep.mapped_files import MappedFile
 
@@ -15,7 +16,7 @@ DATA_BYTES, SIZE = 4 << 20, 8 << 20
 
 def test_only_what_has_changed_is_read_and_holes_stay(monkeypatch) -> None:
     """The first half of the file has data, the second is a hole; later it is cut."""
-    descriptor = os.memfd_create("mapped")
+    descriptor = linux_calls.memfd_create("mapped")
     os.write(descriptor, b"x" * DATA_BYTES)
     os.ftruncate(descriptor, SIZE)
     file, read, pread = MappedFile(descriptor), [], os.pread
@@ -43,7 +44,7 @@ def test_only_what_has_changed_is_read_and_holes_stay(monkeypatch) -> None:
 
 def test_a_comparison_fills_no_hole() -> None:
     """Guests can see holes, and the first write to one changes the blocks of the file."""
-    descriptor = os.memfd_create("mapped")
+    descriptor = linux_calls.memfd_create("mapped")
     os.ftruncate(descriptor, SIZE)
     os.pwrite(descriptor, b"x", 3 * PAGE_BYTES)
     file, blocks = MappedFile(descriptor), os.fstat(descriptor).st_blocks

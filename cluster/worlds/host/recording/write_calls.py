@@ -7,10 +7,15 @@ import os
 from collections.abc import Sequence
 from struct import iter_unpack, pack
 
+from cluster.worlds.host import linux_calls
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES
 from cluster.worlds.host.recording.tracer import Call
 
-_LIKE_AT_OPEN = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, os.RWF_APPEND: os.O_APPEND}
+_LIKE_AT_OPEN = {
+    linux_calls.RWF_DSYNC: os.O_DSYNC,
+    linux_calls.RWF_SYNC: os.O_SYNC,
+    linux_calls.RWF_APPEND: os.O_APPEND,
+}
 _COUNT_OF_A_COPY = {"sendfile": 3, "splice": 4, "copy_file_range": 4}
 """The calls that copy within the kernel, and which of their arguments is the count."""
 _COUNT, _SPLICE_FLAGS = 2, 5

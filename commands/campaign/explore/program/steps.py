@@ -16,6 +16,7 @@ from typing import Any, NoReturn
 
 import msgspec
 
+from cluster.worlds.host import linux_calls
 from cluster.worlds.host.orphans import adopt_orphans, kill_children, wait_for
 
 Step = str | Callable[..., Any]
@@ -60,26 +61,23 @@ class Commands:
     def __init__(self, command: str, place: str, log: int) -> None:
         self._words = ["sh", "-c", filled(command, place)]
         self._environment = dict(os.environb)
-        self._actions: list[Any] = [(os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0)]
-        self._actions += [(os.POSIX_SPAWN_DUP2, log, 1), (os.POSIX_SPAWN_DUP2, log, 2)]
+        self._log = log
         self._pid = 0
 
     def start(self) -> int:
         """Start it, and return the id of its process and group."""
-        self._pid = os.posix_spawn(
+        self._pid = linux_calls.spawn_session(
             _SHELL,
             self._words,
             self._environment,
-            file_actions=self._actions,
-            setsid=True,
-            setsigmask=(),
-            setsigdef=(*_RESET, *_IGNORED_BY_PYTHON),
+            log=self._log,
+            default_signals=(*_RESET, *_IGNORED_BY_PYTHON),
         )
         return self._pid
 
     def has_ended(self, limit_s: float) -> bool:
         """Wait for its end, but no longer than this."""
-        end = os.pidfd_open(self._pid)
+        end = linux_calls.pidfd_open(self._pid)
         try:
             if _is_readable(end, limit_s):
                 return True

@@ -23,6 +23,7 @@ import msgspec
 
 from cluster.ledger import legible
 from cluster.telling_line import telling_line, without_particulars
+from cluster.worlds.host import linux_calls
 from cluster.worlds.host.crash_images.image_files import empty, remove, write_image
 from cluster.worlds.host.crash_images.losses import Image
 from cluster.worlds.host.orphans import adopt_orphans, kill_children
@@ -300,7 +301,7 @@ class Workplace:
 
     def _new_log(self) -> int:
         if self._log < 0:
-            self._log = os.memfd_create("log")
+            self._log = linux_calls.memfd_create("log")
             fcntl.fcntl(self._log, fcntl.F_SETFL, os.O_APPEND)
         os.ftruncate(self._log, 0)
         return self._log
