@@ -16,8 +16,6 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import NoReturn
 
-from cluster.worlds.host import linux_calls
-
 _VARIABLE = "REPRISE_PROCESS_NOTE"
 _ENDED = b"\nended\n"
 _PASSED_ON = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT}
@@ -57,6 +55,8 @@ def _note_end(path: str) -> None:
 
 def _fork(system: str) -> str:
     """Return the path of the note in the child; the parent does not return."""
+    from cluster.worlds.host import linux_calls  # this file also runs as a script
+
     note, parent = linux_calls.memfd_create("note", 0), os.getpid()
     path = f"/proc/{parent}/fd/{note}"
     has_threads = len([*Path("/proc/self/task").iterdir()]) > 1
