@@ -1,7 +1,8 @@
 """Long proofs: tests that run on demand, with the fixtures and the support files of the suite.
 
 ``--share WORD`` runs as many as begin within `SHARE_S`, in an order that the word decides. CI gives
-its commit, so that all proofs get their turn.
+its commit, so that all proofs get their turn. Those marked ``unpinned`` are in no share: somebody
+else's release must not block a change.
 """
 
 import hashlib
@@ -21,6 +22,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if word := config.getoption("share"):
+        items[:] = [item for item in items if not item.get_closest_marker("unpinned")]
         items.sort(key=lambda item: hashlib.sha256(f"{word} {item.nodeid}".encode()).digest())
 
 
