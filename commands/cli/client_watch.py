@@ -55,7 +55,9 @@ def _note_end(path: str) -> None:
 
 def _fork(system: str) -> str:
     """Return the path of the note in the child; the parent does not return."""
-    note, parent = os.memfd_create("note", 0), os.getpid()
+    from cluster.worlds.host import linux_calls  # this file also runs as a script
+
+    note, parent = linux_calls.memfd_create("note", 0), os.getpid()
     path = f"/proc/{parent}/fd/{note}"
     has_threads = len([*Path("/proc/self/task").iterdir()]) > 1
     for stream in filter(None, (sys.stdout, sys.stderr)):
