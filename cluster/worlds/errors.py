@@ -28,6 +28,13 @@ class WorldMissing(WorldFailed):
         self.remedy = remedy
 
 
+class WorldUnavailable(WorldMissing):
+    """What is missing concerns only this world, so another one may work.
+
+    Name none: `commands.campaign.run.refusals` tries them first.
+    """
+
+
 def unknown_exit(what: str) -> WorldFailed:
     """Return the error for `UNKNOWN_EXIT`: the end of `what` may have been a crash, or our kill."""
     return WorldFailed(

@@ -1,13 +1,23 @@
-"""What runs on which operating system: simulation everywhere, real processes on Linux."""
+"""What operating system, processor and kernel settings allow, and the words of their refusals."""
 
 from __future__ import annotations
 
 import platform
 import re
+from pathlib import Path
 
-from cluster.worlds.errors import WorldMissing
+from cluster.worlds.errors import WorldUnavailable
+
+IN_A_CONTAINER = "a container needs --privileged"
+LINUX_INSTEAD = "a virtual machine with Linux"
 
 _NAMES = {"Darwin": "macOS"}
+_FORBID_USER_NAMESPACES = {
+    "kernel.apparmor_restrict_unprivileged_userns": ("1", "0"),
+    "kernel.unprivileged_userns_clone": ("0", "1"),
+    "user.max_user_namespaces": ("0", "15000"),
+}
+"""Kernel setting -> the value that forbids user namespaces, and one that allows them."""
 
 
 def linux_obstacle() -> str:
@@ -22,13 +32,13 @@ def linux_obstacle() -> str:
 
 
 def require_linux() -> None:
-    """Raise WorldMissing unless this is Linux."""
+    """Raise WorldUnavailable unless this is Linux."""
     if obstacle := linux_obstacle():
-        raise WorldMissing(obstacle, "--world sim, or a virtual machine with Linux")
+        raise WorldUnavailable(obstacle)
 
 
 def require_simulator() -> None:
-    """Raise WorldMissing if it shows without a try that this machine cannot simulate other
+    """Raise WorldUnavailable if it shows without a try that this machine cannot simulate other
     programs.
     """
     if obstacle := linux_obstacle():
@@ -39,6 +49,32 @@ def require_simulator() -> None:
         raise no_simulator(f"it needs Linux 5.12 or later, and this is {platform.release()}")
 
 
-def no_simulator(reason: str) -> WorldMissing:
+def no_simulator(reason: str, remedy: str = "") -> WorldUnavailable:
     """Return the error of a machine that cannot simulate other programs."""
-    return WorldMissing(f"the simulator cannot run on this machine: {reason}", "--world local")
+    return WorldUnavailable(f"the simulator cannot run on this machine: {reason}", remedy)
+
+
+def why_no_namespaces(error: str, *, as_root: bool) -> tuple[str, str]:
+    """Return the reason and the remedy after a try to make namespaces has failed with `error`."""
+    if as_root:
+        return f"this root may not make namespaces ({error}); {IN_A_CONTAINER}", ""
+    for name, (forbidden, allowed) in _FORBID_USER_NAMESPACES.items():
+        if _setting(name) == forbidden:
+            return f"{name} = {forbidden} forbids user namespaces", f"sudo sysctl {name}={allowed}"
+    return f"user namespaces are forbidden ({error}); root needs none, and {IN_A_CONTAINER}", ""
+
+
+def why_no_ptrace() -> str:
+    """Return what keeps this process from tracing its children, after a try has failed."""
+    scope = _setting("kernel.yama.ptrace_scope")
+    if scope in ("2", "3"):
+        return f"kernel.yama.ptrace_scope is {scope}, and must be 0 or 1"
+    return f"run it outside strace, debuggers and sandboxes; {IN_A_CONTAINER}"
+
+
+def _setting(name: str) -> str:
+    """Return a setting of the kernel, or ``""`` if it has none of this name."""
+    try:
+        return Path("/proc/sys", *name.split(".")).read_text().strip()
+    except OSError:
+        return ""

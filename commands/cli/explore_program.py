@@ -12,7 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.command_name import CALLED, REPRISE, as_called
-from cluster.worlds.platforms import linux_obstacle
+from cluster.worlds.platforms import LINUX_INSTEAD, linux_obstacle
 from commands.campaign.explore.program.accepted import Accepted
 from commands.campaign.explore.program.exploration import Explorer, Request
 from commands.campaign.explore.program.steps import Step, Steps, words_for
@@ -144,7 +144,7 @@ def _checked_steps(exempt: Sequence[str], **given: Step | None) -> Steps:
 
 def _require_machine() -> None:
     if obstacle := linux_obstacle():
-        raise UserMistake(f"explore --run cannot run here: {obstacle}")
+        raise UserMistake(f"explore --run cannot run here: {obstacle}; try: {LINUX_INSTEAD}")
     if platform.machine() != "x86_64":
         raise UserMistake(f"explore --run needs an x86-64 processor, not {platform.machine()}")
 

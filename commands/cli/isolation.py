@@ -6,6 +6,7 @@ import os
 from collections.abc import Sequence
 
 from cluster.worlds.ssh.addresses import SshAccess
+from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.world_errors import world_errors
 from commands.cli.client_watch import watch_client
 from commands.cli.output import print_notice
@@ -21,8 +22,11 @@ def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None
     from commands.campaign.subjects.catalogue import subject_of
     from commands.campaign.subjects.single_run import prepare
 
-    if any(subject_of(one.system).needs_namespaces(one.world) for one in scenarios):
-        ensure_isolation()
+    for scenario in scenarios:
+        subject = subject_of(scenario.system)
+        if subject.needs_namespaces(scenario.world):
+            with offering_another_world(scenario, subject.try_world):
+                ensure_isolation()
     for scenario in scenarios:
         if not scenario.simulated and is_python_file(scenario.system):
             watch_client(scenario.system)
@@ -53,5 +57,5 @@ def ensure_isolation(arguments: Sequence[str] = ()) -> None:
     """
     from cluster.worlds.isolated.unprivileged import enter_user_namespace
 
-    with world_errors("--system cannot run here: "):
+    with world_errors("the world local cannot run here: "):
         enter_user_namespace(arguments)

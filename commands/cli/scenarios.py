@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from commands.campaign.run.guarantees import EARNING, GUARANTEES
+from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.subjects.reference import USUAL
 from commands.cli.accepting import with_accepted
 from commands.cli.options import Request
@@ -54,7 +55,8 @@ def scenarios_from(
             clients = parse_concurrency(request.concurrency, scenario.nodes)
             scenario = msgspec.structs.replace(scenario, concurrency=clients)
         check_values(scenario)
-        request.subject.check(scenario)
+        with offering_another_world(scenario, request.subject.try_world):
+            request.subject.check(scenario)
         scenarios.append(with_accepted(scenario, request.accept, accept_all=request.accept_all))
     return scenarios
 

@@ -459,37 +459,3 @@ def leftovers(folder: Path, network: str) -> list[str]:
         except OSError:
             continue
     return found
-
-
-FORBIDDEN = """
-echo 0 > /proc/sys/user/max_user_namespaces
-exec "$0" -c 'from cluster.worlds.isolated.unprivileged import enter_user_namespace
-enter_user_namespace()'
-"""
-
-
-def test_a_setting_that_forbids_user_namespaces_is_named() -> None:
-    """Without root and without user namespaces the error says which setting to change, and what
-    else would work.
-
-    The setting is made in a user namespace of the test's own, where it holds for that alone.
-    """
-    done = subprocess.run(
-        [
-            "unshare",
-            "--user",
-            "--map-user=1000",
-            "--keep-caps",
-            "sh",
-            "-c",
-            FORBIDDEN,
-            sys.executable,
-        ],
-        env={**os.environ, "PYTHONPATH": ROOT},
-        stderr=subprocess.PIPE,
-        text=True,
-        check=False,
-    )
-
-    assert "user.max_user_namespaces = 0 forbids user namespaces" in done.stderr
-    assert "--world docker" in done.stderr

@@ -7,7 +7,7 @@ in a user namespace without root.
 from __future__ import annotations
 
 import os
-import shutil
+import re
 import socket
 import subprocess
 import sys
@@ -15,15 +15,14 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from lacking_machine import NO_COMPILER, NO_FUSE, NO_PTRACE, NO_ROOT, NO_USER_NAMESPACES
 
 import cluster
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(cluster.__file__).parent.parent
-NO_FUSE = (
-    "mount -t tmpfs none /dev && mknod -m 666 /dev/null c 1 3 && mknod -m 666 /dev/urandom c 1 9"
-)
+SYSTEM = ("--system", "redis", "--nemesis", "kill", "--quiet")
 
 
 def refusal(tmp_path: Path, *words: str, front: tuple[str, ...] = (), **changes: str) -> str:
@@ -125,15 +124,64 @@ def test_disks_that_cannot_be_mounted_are_refused(
     needs_root(require)
     require("fuse", "mounts disks that lose power")
     words = ("--world", "local", "-o", "disk=mounted")
-    shell = shutil.which("sh") or "sh"
 
-    front = ("unshare", "--mount", shell, "-c", f'{NO_FUSE} && exec "$0" "$@"')
-    line = refusal(tmp_path, *words, front=front)
+    line = refusal(tmp_path, *words, front=NO_FUSE)
     assert "/dev/fuse is missing" in line
     assert "try: modprobe fuse" in line
     line = refusal(tmp_path, *words, front=("unshare", "--user"))
     assert "FUSE could not mount" in line
-    assert "--cap-add SYS_ADMIN" in line
+    assert "(code" not in line
+    assert "try: sudo" in line
+
+
+@pytest.mark.parametrize(
+    ("front", "world", "words", "obstacle", "offered"),
+    [
+        (
+            NO_FUSE,
+            "local",
+            SYSTEM,
+            "/dev/fuse is missing (a container needs --privileged)",
+            ["sim"],
+        ),
+        (NO_FUSE + NO_ROOT, "docker", SYSTEM, "only root may", ["sim"]),
+        (NO_FUSE + NO_PTRACE, "local", SYSTEM, "/dev/fuse is missing", []),
+        (NO_PTRACE, "sim", SYSTEM, "(ptrace)", ["local"]),
+        (NO_USER_NAMESPACES, "local", SYSTEM, "sudo sysctl user.max_user_namespaces=", []),
+        (NO_USER_NAMESPACES, "sim", SYSTEM, "sudo sysctl user.max_user_namespaces=", []),
+        (NO_COMPILER, "local", ("--nemesis", "realtime"), "apt-get install gcc", ["sim"]),
+        (NO_ROOT, "docker", (), "the group docker", ["local"]),
+        (NO_ROOT, "docker", ("--nemesis", "packet"), "the group docker", ["sim"]),
+    ],
+)
+def test_a_refusal_offers_only_a_world_that_works(
+    *, tmp_path: Path, require, front, world, words, obstacle, offered
+) -> None:
+    """That world must run on this machine, and support the faults."""
+    needs_root(require)
+    require("fuse", "mounts disks that lose power")
+    require("redis", "is the system")
+
+    line = refusal(tmp_path, "--world", world, *words, front=front, TMPDIR=str(tmp_path))
+
+    assert obstacle in line
+    assert re.findall(r"--world (\w+)", line) == offered
+
+
+def test_a_compose_file_without_rights_for_docker_is_refused(tmp_path: Path, require) -> None:
+    """The line has the remedy in place of Docker's own words."""
+    needs_root(require)
+    require("compose", "reads the file")
+    file, closed = tmp_path / "compose.yaml", tmp_path / "closed.sock"
+    file.write_text("services: {db: {image: none, x-reprise: {protocol: redis}}}")
+
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(str(closed))
+        closed.chmod(0)
+        line = refusal(tmp_path, f"--system={file}", front=NO_ROOT, DOCKER_HOST=f"unix://{closed}")
+
+    assert "this user may not connect to the Docker daemon; try: sudo" in line
+    assert "dial unix" not in line
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
+from cluster.command_name import CALLED
 from cluster.long_waits import named_wait
 from cluster.systems.compose.host_files import BuildContext, versions_in
 from cluster.systems.compose.keys import Keys, builder_of, builder_of_image, passed_over
@@ -39,6 +40,16 @@ _BUILDS_MAX = 50
 _NAMES_IMAGES = re.compile(r"^\s*(?:FROM|ARG)\s+\S.*|\bfrom=\S+", re.IGNORECASE | re.MULTILINE)
 """The parts of a Dockerfile in which a word may be the name of an image."""
 _LINES_SHOWN = 4
+_DAEMON_OBSTACLES = {
+    "permission denied while trying to connect to the docker": (
+        "this user may not connect to the Docker daemon; "
+        f"try: sudo {CALLED} ..., or join the group docker"
+    ),
+    "(cannot|failed to) connect to the docker": (
+        "the Docker daemon does not answer; try: systemctl start docker"
+    ),
+}
+"""What versions of Docker's command print -> the obstacle and its remedy."""
 
 
 class NoDocker(ValueError):
@@ -58,6 +69,9 @@ def output_of(command: Sequence[str], timeout_s: float = ANSWER_S) -> str:
     except FileNotFoundError:
         raise ValueError("Docker is not installed: apt-get install -y docker.io") from None
     if done.returncode:
+        for pattern, obstacle in _DAEMON_OBSTACLES.items():
+            if re.search(pattern, done.stderr, re.IGNORECASE):
+                raise ValueError(obstacle)
         lines = (done.stderr or done.stdout).strip().splitlines()
         lines = [line for line in lines if " level=warning " not in line]
         raise ValueError(" ".join(" ".join(lines[-_LINES_SHOWN:]).split()))

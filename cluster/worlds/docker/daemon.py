@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from cluster.command_name import CALLED
 from cluster.systems.missing_library import install_command
-from cluster.worlds.errors import WorldMissing
+from cluster.worlds.errors import WorldUnavailable
 from cluster.worlds.host.programs import missing_programs
 from cluster.worlds.platforms import require_linux
 
@@ -38,9 +38,7 @@ _ELSEWHERE = (
     "the processes of Docker's containers are not visible here, as with Docker Desktop or a socket "
     "that is mounted into a container, and faults need them"
 )
-_RUN_THERE = (
-    "run Reprise on the machine of a Docker Engine, outside containers; or use --world local"
-)
+_RUN_THERE = "run Reprise on the machine of a Docker Engine, outside containers"
 
 
 def connect() -> DockerClient:
@@ -49,12 +47,21 @@ def connect() -> DockerClient:
         import docker  # noqa: PLC0415 - an extra: simulation does not need it
         from docker.errors import DockerException  # noqa: PLC0415 - as above
     except ImportError:
-        raise WorldMissing(
+        raise WorldUnavailable(
             "the Python package docker is missing", install_command("reprise-harness[worlds]")
         ) from None
+    path = daemon_socket()
+    try:
+        return docker.DockerClient(base_url=f"unix://{path}", max_pool_size=_CONNECTIONS_MAX)
+    except (OSError, DockerException) as error:
+        raise WorldUnavailable(*_reason_and_remedy(path, error)) from None
+
+
+def daemon_socket() -> str:
+    """Return the path at which this machine's daemon accepts connections. Raises WorldMissing."""
     url = os.environ.get("DOCKER_HOST", _SOCKET)
     if not url.startswith("unix://"):
-        raise WorldMissing(
+        raise WorldUnavailable(
             f"DOCKER_HOST is {url}, another machine's daemon; faults are made on this machine",
             "unset DOCKER_HOST",
         )
@@ -62,21 +69,22 @@ def connect() -> DockerClient:
     try:
         with socket.socket(socket.AF_UNIX) as probe:
             probe.connect(path)
-        return docker.DockerClient(base_url=url, max_pool_size=_CONNECTIONS_MAX)
-    except (OSError, DockerException) as error:
-        raise WorldMissing(*_reason_and_remedy(path, error)) from None
+    except OSError as error:
+        raise WorldUnavailable(*_reason_and_remedy(path, error)) from None
+    return path
 
 
 def require_host() -> None:
     """Raise WorldMissing unless faults can be made: that needs Linux, root and nft."""
     require_linux()
     if os.geteuid() != 0:
-        raise WorldMissing(
-            "only root may signal processes in containers and drop packets between them",
+        raise WorldUnavailable(
+            "only root may signal processes in Docker's containers and drop packets between them, "
+            "so the rights of the group docker are not enough",
             f"sudo {CALLED} ...",
         )
     if missing_programs(["nft"]):
-        raise WorldMissing("nft is missing, which cuts links", "apt-get install -y nftables")
+        raise WorldUnavailable("nft is missing, which cuts links", "apt-get install -y nftables")
 
 
 def require_daemon_here(client: DockerClient) -> None:
@@ -88,7 +96,7 @@ def require_daemon_here(client: DockerClient) -> None:
         peer = probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
     # The kernel gives the id 0 to a process that our namespace does not have.
     if struct.unpack("3i", peer)[0] == 0 or "Docker Desktop" in client.info()["OperatingSystem"]:
-        raise WorldMissing(_ELSEWHERE, _RUN_THERE)
+        raise WorldUnavailable(_ELSEWHERE, _RUN_THERE)
 
 
 def require_visible(container: Container) -> None:
@@ -103,7 +111,7 @@ def require_visible(container: Container) -> None:
             if str(container.id) in Path(f"/proc/{pid}/cgroup").read_text():
                 return
         if time.monotonic() > end_s:
-            raise WorldMissing(_ELSEWHERE, _RUN_THERE)
+            raise WorldUnavailable(_ELSEWHERE, _RUN_THERE)
         time.sleep(_POLL_S)
         container.reload()
 

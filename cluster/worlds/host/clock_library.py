@@ -17,10 +17,11 @@ import time
 from hashlib import blake2b
 from pathlib import Path
 
-from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.errors import WorldUnavailable
 
 SOURCE = Path(__file__).with_suffix(".c")
 _COMPILERS = ("cc", "gcc", "clang")
+_INSTALL = "apt-get install gcc libc6-dev"
 _CLOCK = struct.Struct("=Qqqq")
 """``struct clock``: version, offset, start of the drift, drift."""
 
@@ -38,9 +39,9 @@ def built_library(cache: Path) -> Path:
             return built
     compiler = next(filter(shutil.which, _COMPILERS), None)
     if compiler is None:
-        raise WorldMissing(
+        raise WorldUnavailable(
             "wrong wall clocks need a C compiler, to build a library that changes clock readings",
-            "apt-get install gcc libc6-dev",
+            _INSTALL,
         )
     cache.mkdir(parents=True, exist_ok=True)
     unfinished = library.with_suffix(f".{os.getpid()}")
@@ -62,7 +63,10 @@ def built_library(cache: Path) -> Path:
         check=False,
     )
     if done.returncode != 0:
-        raise WorldFailed(f"{compiler} cannot build {SOURCE.name}: {done.stderr.strip()}")
+        error = " ".join(done.stderr.strip().splitlines()[:1])
+        raise WorldUnavailable(
+            f"wrong wall clocks need a library that {compiler} cannot build: {error}", _INSTALL
+        )
     unfinished.rename(library)
     return library
 

@@ -13,23 +13,19 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from cluster.worlds.errors import WorldMissing
+from cluster.worlds.errors import WorldUnavailable
 from cluster.worlds.host.power_disk.power_disk import require_fuse
-from cluster.worlds.host.programs import missing_programs
-from cluster.worlds.platforms import require_linux
+from cluster.worlds.host.programs import missing_programs, module_path
+from cluster.worlds.platforms import require_linux, why_no_namespaces
 
 _ENTER = ("unshare", "--user", "--map-root-user", "--net", "--mount")
 _WITH_LOOPBACK = ("sh", "-c", '(PATH=$PATH:/usr/sbin:/sbin; ip link set lo up) && exec "$@"', "sh")
 """The scheduler and the workers of ``--scheduler local`` talk over it."""
 _PROGRAMS = {"ip": "iproute2", "nft": "nftables", "nsenter": "util-linux", "unshare": "util-linux"}
 """Program -> Debian's package."""
-_FORBIDDING = {
-    "kernel/apparmor_restrict_unprivileged_userns": ("1", "0"),
-    "kernel/unprivileged_userns_clone": ("0", "1"),
-    "user/max_user_namespaces": ("0", "15000"),
-}
-"""Kernel setting -> the value that forbids user namespaces, and one that allows them."""
-_INSTEAD = "or run this as root, or with --world docker"
+_MOUNT_A_DISK = (
+    "from cluster.worlds.host.power_disk.power_disk import require_mount; require_mount()"
+)
 
 
 def enter_user_namespace(arguments: Sequence[str] = ()) -> None:
@@ -48,36 +44,35 @@ def enter_user_namespace(arguments: Sequence[str] = ()) -> None:
     os.execvp(_ENTER[0], [*_ENTER, "--", *_WITH_LOOPBACK, *command])  # noqa: S606
 
 
-def require_isolation(settings: Path = Path("/proc/sys")) -> None:
+def require_isolation() -> None:
     """Raise WorldMissing, with the command that helps, unless this user can have isolated hosts."""
     require_linux()
     missing = missing_programs([*_PROGRAMS])
     if missing:
         packages = " ".join(dict.fromkeys(_PROGRAMS[name] for name in missing))
-        raise WorldMissing(f"{', '.join(missing)}: not installed", f"apt-get install -y {packages}")
-    require_fuse()
+        raise WorldUnavailable(
+            f"{', '.join(missing)}: not installed", f"apt-get install -y {packages}"
+        )
     as_root = os.geteuid() == 0
     words = ["unshare", "--net", "--mount", "true"] if as_root else [*_ENTER, "true"]
     tried = subprocess.run(words, capture_output=True, text=True, check=False)
-    if tried.returncode == 0:
-        return
-    if as_root:
-        raise WorldMissing(
-            f"this root may not make namespaces ({tried.stderr.strip()}); a container needs "
-            "--privileged"
-        )
-    for name, (forbidden, allowed) in _FORBIDDING.items():
-        file = settings / name
-        if file.exists() and file.read_text().strip() == forbidden:
-            key = name.replace("/", ".")
-            raise WorldMissing(
-                f"{key} = {forbidden} forbids user namespaces; change it, {_INSTEAD}",
-                f"sudo sysctl {key}={allowed}",
-            )
-    raise WorldMissing(
-        f"user namespaces are forbidden here ({tried.stderr.strip()}); in a container, allow them "
-        f"with --privileged, {_INSTEAD}"
+    if tried.returncode != 0:
+        raise WorldUnavailable(*why_no_namespaces(tried.stderr.strip(), as_root=as_root))
+    require_fuse("in real time a system needs FUSE for its disks, whatever its faults")
+
+
+def try_isolation() -> None:
+    """Do what `require_isolation` does, and mount a disk where a run would."""
+    require_isolation()
+    entry = () if os.geteuid() == 0 else _ENTER
+    tried = subprocess.run(
+        [*entry, sys.executable, "-P", "-c", _MOUNT_A_DISK],
+        env={**os.environ, "PYTHONPATH": module_path()},
+        capture_output=True,
+        check=False,
     )
+    if tried.returncode != 0:
+        raise WorldUnavailable("the disks of nodes cannot be mounted with FUSE")
 
 
 def exists_here(user: int) -> bool:

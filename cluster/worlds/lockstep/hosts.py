@@ -139,7 +139,7 @@ class SimulatedHost(ProgramHost):
 
     async def limit(self, limits: Limits) -> None:
         if limits.memory_bytes:
-            raise WorldMissing("limits of memory are not simulated", "--world local")
+            raise WorldMissing("limits of memory are not simulated; they need real time and root")
         self._limit_group(None, limits)
 
     def _limit_group(self, program: Any, limits: Limits) -> None:

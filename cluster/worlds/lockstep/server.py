@@ -40,7 +40,7 @@ from cluster.worlds.lockstep.prepared import Kept
 from cluster.worlds.lockstep.scheduler import NOW
 from cluster.worlds.lockstep.supervisor import RunnerEnded, Simulation, Stopped, Supervisor
 from cluster.worlds.lockstep.system_calls import NotModelled
-from cluster.worlds.platforms import no_simulator
+from cluster.worlds.platforms import no_simulator, why_no_namespaces
 
 POSITION = struct.Struct("=xqq")
 """Sent during a simulation: `Ending.simulated_ns` and `Ending.load_ns` so far. Unlike a pickle it
@@ -130,11 +130,12 @@ def serve(runner: Callable[[], None]) -> NoReturn:
 
 def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
     """Make the namespaces, and fork the supervisor."""
+    as_root = os.geteuid() == 0
     try:
         call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
         outside = f"/proc/self/fd/{os.open('/', os.O_PATH)}"
         claim = socket.socket(socket.AF_UNIX)
-        if os.geteuid():
+        if not as_root:
             stand_for(0, 0)
         call(
             "unshare", linux.NEW_MOUNTS | linux.NEW_PROCESSES | linux.NEW_IPC | linux.NEW_HOST_NAME
@@ -147,9 +148,11 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
         socket.sethostname("clients")
         network = make_network(BRIDGE_ADDRESS)
         world = FixedWorld()
+    except FileNotFoundError as error:
+        _reply(Ending(error=no_simulator(f"{error.filename} is missing")))
     except OSError as error:
-        reason = f"it may not make namespaces ({error.strerror}); a container needs --privileged"
-        _reply(Ending(error=no_simulator(reason)))
+        reason, remedy = why_no_namespaces(str(error.strerror), as_root=as_root)
+        _reply(Ending(error=no_simulator(reason, remedy)))
     try:
         Path(RUN, "runner.log").touch(0o644)  # in the runner, its inode would be a matter of chance
         pid = libc.fork()  # before the request is read, whose paths would change its memory

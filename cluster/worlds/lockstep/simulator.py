@@ -19,7 +19,7 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.lockstep.server import POSITION, Ending
 from cluster.worlds.lockstep.supervisor import Simulation
 from cluster.worlds.lockstep.system_calls import PERSONALITY
-from cluster.worlds.platforms import no_simulator, require_simulator
+from cluster.worlds.platforms import IN_A_CONTAINER, no_simulator, require_simulator
 
 _INTERRUPT_S, _END_TIMEOUT_S = 0.1, 3.0
 _ENVIRONMENT = {
@@ -50,7 +50,7 @@ class _Server:
         personality = ctypes.CDLL(None).personality
         before = personality(PERSONALITY)
         if before < 0:
-            raise no_simulator("it may not fix addresses; a container needs --privileged")
+            raise no_simulator(f"it may not fix addresses; {IN_A_CONTAINER}")
         try:
             with theirs:
                 self._process = subprocess.Popen(

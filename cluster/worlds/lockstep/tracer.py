@@ -31,7 +31,7 @@ from cluster.worlds.lockstep.linux import ptrace
 from cluster.worlds.lockstep.pending_signals import delivered, has_action, interrupt
 from cluster.worlds.lockstep.scheduler import NEVER, NOW, Scheduler
 from cluster.worlds.lockstep.system_calls import HARMLESS, NUMBERS, Handler, NotModelled, handles
-from cluster.worlds.platforms import no_simulator
+from cluster.worlds.platforms import no_simulator, why_no_ptrace
 
 _OPTIONS = 0x10009F
 """TRACESYSGOOD, TRACEFORK, TRACEVFORK, TRACECLONE, TRACEEXEC, TRACESECCOMP and EXITKILL."""
@@ -82,7 +82,7 @@ class Tracer:
         ends.
         """
         if not os.WIFSTOPPED(os.waitpid(pid, 0)[1]):
-            raise no_simulator("it may not trace its programs (ptrace)")
+            raise no_simulator(f"it may not trace its programs (ptrace): {why_no_ptrace()}")
         program.pid = pid
         thread = self._new_thread(pid, Process(pid, program))
         thread.request(linux.SET_OPTIONS, None, _OPTIONS)

@@ -25,9 +25,11 @@ from cluster.worlds.docker.system_image import ImageSource, system_image
 from cluster.worlds.docker.world import DockerOptions, DockerWorld
 from cluster.worlds.errors import WorldMissing
 from cluster.worlds.isolated.hosts import IsolatedHosts
+from cluster.worlds.isolated.unprivileged import require_isolation
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 from cluster.worlds.platforms import require_linux
 from cluster.worlds.process.world import ProcessWorld
+from cluster.worlds.ssh.abilities import CHECKS
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.agent_pool import examine, link_fault_obstacle
 from cluster.worlds.ssh.system_hosts import RemoteHosts
@@ -227,6 +229,25 @@ def _remote_hosts(
     )
 
 
+def _prepare_local(needs: Needs, _reach: SshAccess, _say: Say) -> None:
+    require_linux()
+    if needs.root:
+        require_isolation()
+    _require_abilities(needs)
+
+
+def _prepare_docker(needs: Needs, _reach: SshAccess, say: Say) -> None:
+    require_host()
+    _require_abilities(needs)
+    needs.image(say)
+
+
+def _require_abilities(needs: Needs) -> None:
+    """Raise WorldMissing unless this machine has what the disks and clocks of the run need."""
+    for ability in sorted(needs.abilities & {"disk", "realtime"}):
+        CHECKS[ability]()
+
+
 def _check_hosts(needs: Needs, reach: SshAccess, say: Say) -> None:
     """Connect to every host, copy the program there, and check that the host has what the run
     needs.
@@ -251,10 +272,10 @@ def _check_hosts(needs: Needs, reach: SshAccess, say: Say) -> None:
 
 
 PLACES: dict[str, Place] = {
-    "local": Place("real processes", lambda *_given: require_linux(), _local, _namespaces),
+    "local": Place("real processes", _prepare_local, _local, _namespaces),
     "docker": Place(
         "containers",
-        lambda needs, _reach, say: needs.image(say),
+        _prepare_docker,
         _docker,
         _containers,
         makes_containers=True,

@@ -5,8 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.errors import WorldFailed, WorldMissing, WorldUnavailable
 from harness.errors import RunFailed, UserMistake
+
+BEFORE_REMEDY = "; try: "
+
+
+class WorldRefused(UserMistake):
+    """This machine cannot run one world; `refusals` looks for another."""
 
 
 @contextmanager
@@ -17,7 +23,8 @@ def world_errors(prefix: str = "") -> Iterator[None]:
     try:
         yield
     except WorldMissing as missing:
-        remedy = f"; try: {missing.remedy}" if missing.remedy else ""
-        raise UserMistake(f"{prefix}{missing}{remedy}") from None
+        remedy = f"{BEFORE_REMEDY}{missing.remedy}" if missing.remedy else ""
+        mistake = WorldRefused if isinstance(missing, WorldUnavailable) else UserMistake
+        raise mistake(f"{prefix}{missing}{remedy}") from None
     except WorldFailed as failure:
         raise RunFailed(str(failure)) from failure

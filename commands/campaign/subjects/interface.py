@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.repeating.interface import Repeating
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.places import Needs, Say
+from commands.campaign.run.places import PLACES, Needs, Say, ignore
 from commands.campaign.subjects.searching import Searching
 from harness.scenario import Scenario
 from harness.store import RunFolder
@@ -56,6 +56,12 @@ class Subject(Protocol):
         """Raise UserMistake if `scenario` cannot run as written, as far as that shows before a
         start.
         """
+
+    def try_world(self, scenario: Scenario) -> None:
+        """Raise an error unless this machine can run `scenario` in its world, see `TryWorld`."""
+        self.check(scenario)
+        if not scenario.simulated:
+            PLACES[scenario.world].prepare(self.needs(scenario, ignore), SshAccess(), ignore)
 
     # Run it.
 

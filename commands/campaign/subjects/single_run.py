@@ -10,6 +10,7 @@ from commands.campaign.extras import fetch_compiler
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.interrupts import interruptible
 from commands.campaign.run.places import Say, ignore, prepare_place
+from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
 from commands.campaign.run.storing import store_finished
 from commands.campaign.subjects.catalogue import subject_of
@@ -23,7 +24,9 @@ def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = Non
     """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
     if not scenario.simulated:
         _provide_compiler()
-        prepare_place(scenario.world, subject_of(scenario.system).needs(scenario, say), say, reach)
+        subject = subject_of(scenario.system)
+        with offering_another_world(scenario, subject.try_world):
+            prepare_place(scenario.world, subject.needs(scenario, say), say, reach)
 
 
 def _provide_compiler() -> None:

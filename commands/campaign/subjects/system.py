@@ -14,11 +14,13 @@ from commands.campaign.project.systems import absolute_paths, load_system, load_
 from commands.campaign.repeating.system import SystemRepeating
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say, prepare_images
+from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.subjects.interface import Subject
 from commands.campaign.subjects.system_searching import SystemSearching
 from commands.campaign.systems.execution import (
     check_system,
     execute_system,
+    try_system,
     unknown_placeholders,
 )
 from commands.campaign.systems.faults import system_faults
@@ -77,7 +79,11 @@ class SystemUnderTest(Subject):
 
     def check(self, scenario: Scenario) -> None:
         check_folder_name("scenario's name", self.run_name(scenario))
-        check_system(scenario)
+        with offering_another_world(scenario, try_system):
+            check_system(scenario)
+
+    def try_world(self, scenario: Scenario) -> None:
+        try_system(scenario)
 
     def needs_namespaces(self, world: str) -> bool:
         return world == "local"

@@ -26,9 +26,11 @@ from cluster.systems.services import (
 )
 from cluster.systems.system import System, changes_members
 from cluster.worlds.docker.compose_host import limit_of_power_losses
+from cluster.worlds.isolated.unprivileged import try_isolation
 from cluster.worlds.platforms import require_simulator
 from cluster.worlds.process.log_watch import LogWatch
 from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.system.programs import find_program
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.project.copies import name_of_copy
@@ -44,6 +46,7 @@ from commands.campaign.project.systems import (
 from commands.campaign.run.cutting_off import for_safety
 from commands.campaign.run.outcome import Finished, judge_run
 from commands.campaign.run.places import make_hosts
+from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import acceptance_of
 from commands.campaign.systems.faults import check_faults
@@ -123,6 +126,20 @@ def check_system(scenario: Scenario) -> None:
     _check_plan(scenario, system)
 
 
+def try_system(scenario: Scenario) -> None:
+    """Raise an error unless this machine can run `scenario` in its world, ``local`` or ``sim``."""
+    check_system(scenario)
+    kind = load_system_of(scenario)
+    if kind.version and kind.install:  # perhaps only its image has the program
+        find_program(kind.version, kind.install)
+    if scenario.simulated:
+        from cluster.worlds.lockstep.simulator import try_simulator  # noqa: PLC0415 - needs Linux
+
+        try_simulator()
+    else:
+        try_isolation()
+
+
 def _check_plan(scenario: Scenario, system: System) -> None:
     """Make the plan that the run will make when its nodes are up. Raises UserMistake.
 
@@ -176,7 +193,10 @@ def execute_system(
     plans: list[SystemPlan] = []
     world = partial(_world, scenario, system, folder.path, reach)
     tape = Tape(scenario.seed)
-    with LogWatch(folder.path, all_nodes(system, scenario.nodes)) as logs:
+    with (
+        offering_another_world(scenario, try_system),
+        LogWatch(folder.path, all_nodes(system, scenario.nodes)) as logs,
+    ):
         observed = observe(scenario, world, folder, tape, planned=plans.append, beside=beside)
     logs.store(observed.began_ns)
     plans = plans or [plan_system(scenario, tape, system, all_methods(scenario.workload))]

@@ -18,8 +18,10 @@ import msgspec
 from cluster.systems.compose.deployment import containers_of, deployment_in
 from cluster.systems.services import all_nodes
 from cluster.worlds.activity import ACTIVITY
+from cluster.worlds.errors import WorldMissing
 from cluster.worlds.host.power_disk.backing import Losable
 from cluster.worlds.images.cache import images_for
+from cluster.worlds.isolated.unprivileged import require_isolation
 from cluster.worlds.lockstep.call_log import first_different_call
 from cluster.worlds.lockstep.clock_page import why_runs_may_differ
 from cluster.worlds.lockstep.departures import blame
@@ -44,10 +46,11 @@ from commands.campaign.project.systems import absolute_paths, is_file, load_syst
 from commands.campaign.run.cutting_off import cut_time_s
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.process_note import client_crash
+from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.stages import START, report_simulated, report_stage
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems import runner
-from commands.campaign.systems.execution import judge_system, name_rule, store_scenario
+from commands.campaign.systems.execution import judge_system, name_rule, store_scenario, try_system
 from commands.campaign.systems.observation import OF_EARLY_CHECKS, Observed
 from commands.campaign.systems.plan import all_methods, plan_system, system_with_options
 from commands.campaign.systems.preparation import preparation_of
@@ -76,9 +79,18 @@ class _Obstacle:
         self._ending = ending
 
     def check(self, run: Run) -> Verdict:
-        what = f"{self._ending.obstacle}; use --world local"
+        what = f"{self._ending.obstacle}; {_real_time_instead()}"
         found = finding(self.name, "stimulus", what, time_ns=self._ending.load_ns)
         return Verdict(valid="unknown", evidence=[found])
+
+
+def _real_time_instead() -> str:
+    """Return the advice for a program that the simulator cannot follow."""
+    try:
+        require_isolation()
+    except WorldMissing as missing:
+        return f"it needs real time, but {missing}"
+    return "use --world local"
 
 
 def run_simulator(
@@ -97,9 +109,10 @@ def run_simulator(
         file = Path(scenario.system)
         scenario = msgspec.structs.replace(scenario, system=str(file.parent.resolve() / file.name))
     run = partial(_simulate, interrupt=interrupt, moves=moves, modules=_modules_for(scenario))
-    prepared = preparation_of(scenario, partial(run, recorded=None, load=False), moves)
-    archive = prepared.archive if prepared else None
-    ending = run(scenario, recorded, load=load, archive=archive, **wanted)
+    with offering_another_world(scenario, try_system):
+        prepared = preparation_of(scenario, partial(run, recorded=None, load=False), moves)
+        archive = prepared.archive if prepared else None
+        ending = run(scenario, recorded, load=load, archive=archive, **wanted)
     if ending.crash is not None:
         raise client_crash(scenario.system, *ending.crash)
     if prepared is not None:
@@ -296,7 +309,7 @@ def client_methods(
     ending = run_simulator(scenario, None, interrupt, load=False, folder=str(folder.path))
     if ending.result is None:
         raise UserMistake(
-            f"{scenario.system} cannot be simulated: {ending.obstacle}; use --world local"
+            f"{scenario.system} cannot be simulated: {ending.obstacle}; {_real_time_instead()}"
             + (
                 f"\n{blame(ending.refused, ending.ignored)}"
                 if ending.refused or ending.ignored

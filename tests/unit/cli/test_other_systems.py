@@ -67,6 +67,17 @@ def test_the_first_command_runs_the_simulated_part_on_macos(tmp_path: Path) -> N
     assert (results["world"], results["valid"]) == ("sim", True)
 
 
+@pytest.mark.parametrize("world", ["local", "sim", "docker"])
+def test_a_system_is_offered_no_other_world_on_macos(monkeypatch, capsys, tmp_path, world) -> None:
+    """All of them need Linux."""
+    monkeypatch.setattr("platform.system", lambda: "Darwin")
+    monkeypatch.chdir(tmp_path)
+
+    assert main(["run", "set", "--system", "redis", "--world", world]) == 254
+    assert capsys.readouterr().err.endswith("this is macOS; try: a virtual machine with Linux\n")
+
+
+@pytest.mark.slow
 def test_real_processes_are_refused_elsewhere(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:

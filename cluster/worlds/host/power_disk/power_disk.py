@@ -24,11 +24,12 @@ import re
 import shutil
 import signal
 import socket
+import stat
 import subprocess
 import sys
 import tempfile
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Literal, Self
 
@@ -36,7 +37,7 @@ import msgspec
 
 from cluster.command_name import CALLED
 from cluster.ledger import LedgerRecord
-from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.errors import WorldFailed, WorldUnavailable
 from cluster.worlds.host.power_disk.device import DeviceFault
 from cluster.worlds.host.power_disk.messages import (
     Arm,
@@ -57,6 +58,7 @@ from cluster.worlds.host.power_disk.messages import (
 from cluster.worlds.host.power_disk.socket_name import short_name
 from cluster.worlds.host.programs import module_path
 from cluster.worlds.local.cleanup import runtime_directory, start_ticks
+from cluster.worlds.platforms import IN_A_CONTAINER, require_linux
 from cluster.worlds.world import DiskCrash
 
 NameRule = Literal["ext4", "posix"]
@@ -68,45 +70,57 @@ FILE_SYSTEM = "fuse.reprise-power"
 _FOLDER_PREFIX = "disk-"
 """Prefix of the names of private folders; process id and start time of the harness follow."""
 _INSTALL = "apt-get install -y fuse3"
-_CONTAINER = "a container needs --device /dev/fuse --cap-add SYS_ADMIN"
+_MOUNT_REFUSED = "FUSE could not mount"
 _END_TIMEOUT_S = 5.0
 _REQUEST_TIMEOUT_S = 60.0
 """Generous, because a power loss of many files takes long."""
 
 
-def require_fuse() -> None:
-    """Raise WorldMissing, with the command that helps, if FUSE is missing on this machine."""
+def require_fuse(need: str = "disks that lose power are mounted with FUSE") -> None:
+    """Raise WorldMissing, with the command that helps, if FUSE is missing on this machine. The
+    message begins with `need`.
+    """
+    require_linux()
     if not Path("/dev/fuse").exists():
-        raise WorldMissing(
-            f"disks that lose power are mounted with FUSE, and /dev/fuse is missing ({_CONTAINER})",
-            "modprobe fuse",
+        raise WorldUnavailable(
+            f"{need}, and /dev/fuse is missing ({IN_A_CONTAINER})", "modprobe fuse"
         )
     if not os.access("/dev/fuse", os.R_OK | os.W_OK):
-        raise WorldMissing(
-            "disks that lose power are mounted with FUSE, and this user may not open /dev/fuse",
-            "chmod a+rw /dev/fuse, as root",
+        raise WorldUnavailable(
+            f"{need}, and this user may not open /dev/fuse", "sudo chmod a+rw /dev/fuse"
         )
     if shutil.which("fusermount3") is None:
-        raise WorldMissing("fusermount3 is missing, which mounts disks that lose power", _INSTALL)
+        raise WorldUnavailable(f"{need}, and fusermount3 is missing", _INSTALL)
     if importlib.util.find_spec("mfusepy") is None:
-        raise WorldMissing("the package mfusepy is missing", "pip install mfusepy")
+        raise WorldUnavailable("the package mfusepy is missing", "pip install mfusepy")
 
 
 def require_mount() -> None:
-    """Raise WorldMissing unless such a disk can be mounted here.
+    """Raise WorldMissing unless such a disk can be mounted here, and unmounted.
 
     Mounts one, which takes some tenths of a second.
     """
     require_fuse()
-    with tempfile.TemporaryDirectory(prefix="reprise-probe-") as folder:
-        disk = PowerDisk(Path(folder, "source"), Path(folder, "mount"))
+    with tempfile.TemporaryDirectory(prefix="reprise-probe-", ignore_cleanup_errors=True) as folder:
         try:
-            disk.start()
+            with closing(PowerDisk(Path(folder, "source"), Path(folder, "mount"))) as disk:
+                disk.start()
+        except WorldUnavailable:
+            raise
         except WorldFailed as failure:
-            reason = str(failure).rpartition(": ")[2]
-            raise WorldMissing(f"{reason}; {_CONTAINER}", f"sudo {CALLED} ...") from None
-        finally:
-            disk.close()
+            raise WorldUnavailable(str(failure).removeprefix(f"{disk.mount}: ")) from None
+
+
+def _mount_refused(messages: list[str]) -> WorldUnavailable:
+    """Return the error for a mount that was refused. The daemon's last message has only a code; in
+    the one before, libfuse or fusermount3 gives the reason.
+    """
+    reason = ": ".join([_MOUNT_REFUSED, *messages[-2:-1]])
+    helper = shutil.which("fusermount3")
+    if os.geteuid() != 0 and helper and not os.stat(helper).st_mode & stat.S_ISUID:
+        return WorldUnavailable(f"{reason}; {helper} is not setuid", f"sudo chmod u+s {helper}")
+    remedy = "" if os.geteuid() == 0 else f"sudo {CALLED} ..."
+    return WorldUnavailable(f"{reason}; {IN_A_CONTAINER}", remedy)
 
 
 def unmount_stale() -> list[str]:
@@ -206,8 +220,13 @@ class PowerDisk:
         assert self._process.stdout is not None
         if self._process.stdout.readline() != "ready\n":
             self._process.wait(_END_TIMEOUT_S)
-            reason = self._last_error()
+            messages = self._messages()
             self.close()
+            reason = messages[-1] if messages else "the daemon exited without a message"
+            if reason.startswith(_MOUNT_REFUSED):
+                raise _mount_refused(messages)
+            if "libfuse" in reason:
+                raise WorldUnavailable(f"disks cannot be mounted: {reason}", _INSTALL)
             raise WorldFailed(f"{self.mount}: cannot mount a disk that can lose power: {reason}")
 
     def power_loss(self, seed: int | None = None, *, in_order: bool = False) -> None:
@@ -317,11 +336,10 @@ class PowerDisk:
         module = [sys.executable, "-P", "-m", "cluster.worlds.host.power_disk"]
         return [*module, *folders, "--control", str(private / "control"), *rule, *owner]
 
-    def _last_error(self) -> str:
-        """Return the last line that the daemon wrote to standard error."""
+    def _messages(self) -> list[str]:
+        """Return the lines that the daemon wrote to standard error."""
         assert self._private is not None
-        lines = (self._private / "errors").read_text(errors="replace").strip().splitlines()
-        return lines[-1] if lines else "the daemon exited without a message"
+        return (self._private / "errors").read_text(errors="replace").strip().splitlines()
 
     def _request(self, request: Request) -> bytes:
         """Send a request; return the JSON in the reply."""
@@ -348,9 +366,9 @@ def _unmount(mount: str) -> None:
     """Unmount a disk, even if it is in use, unless another harness has done so meanwhile. Raises
     WorldFailed.
     """
-    done = subprocess.run(
-        ["fusermount3", "-u", "-z", mount], capture_output=True, text=True, check=False
-    )
+    # For root fusermount3 wants to update /etc/mtab, which not every machine has.
+    command = ["umount", "-c", "-l"] if os.geteuid() == 0 else ["fusermount3", "-u", "-z"]
+    done = subprocess.run([*command, mount], capture_output=True, text=True, check=False)
     if done.returncode != 0 and (os.path.ismount(mount) or _is_dead(Path(mount))):
         raise WorldFailed(f"{mount}: cannot be unmounted: {done.stderr.strip()}")
 

@@ -35,6 +35,7 @@ from cluster.worlds.host.recording.operations import NO_FAULT, Fault, Recording
 from cluster.worlds.host.recording.python_start.sitecustomize import answer_signals
 from cluster.worlds.host.recording.tracer import install_filter
 from cluster.worlds.lockstep import linux
+from cluster.worlds.platforms import why_no_ptrace
 from commands.campaign.explore.program.steps import Commands, Forks, Step, become
 from commands.campaign.explore.symptom import Symptom, shortened
 from harness.errors import UserMistake
@@ -274,7 +275,7 @@ class Workplace:
             except OSError as error:
                 raise UserMistake(
                     "--run cannot be recorded: "
-                    f"this machine does not allow ptrace ({error.strerror})"
+                    f"this machine does not allow ptrace ({error.strerror}): {why_no_ptrace()}"
                 ) from None
             os.write(may_begin, b".")
             code = calls.tracer.run(pid)
