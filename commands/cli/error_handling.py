@@ -45,7 +45,7 @@ COMMANDS: Final[dict[str, str]] = {
     "keys": "Administer the data keys of a running reference cluster.",
     "repair": "Make a stopped node of the reference cluster start again.",
     "image": "Build the Docker image for nodes.",
-    "doctor": "Show which worlds work on this machine, and what to install for the others.",
+    "doctor": "Try what can be tested on this machine, and say what the rest needs.",
     "fetch": "Install in advance what other commands would fetch when they need it.",
     "test": "Run the project's own tests.",
 }

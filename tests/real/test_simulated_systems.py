@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from commands.campaign.doctor.ways_in import server_in_simulation
 from commands.cli import main
-from commands.cli.doctor import _simulator
 from harness.store import open_run
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
@@ -170,7 +170,7 @@ def test_a_call_that_is_not_modelled_makes_the_run_unknown(reprise, tmp_path: Pa
     assert "--world local" in found["evidence"][0]["what"]
 
 
-def test_another_processor_is_told_to_use_real_processes(reprise, monkeypatch) -> None:
+def test_another_processor_is_told_to_use_real_processes(reprise, monkeypatch, tmp_path) -> None:
     """The error and the doctor say why."""
     monkeypatch.setattr("platform.machine", lambda: "aarch64")
 
@@ -178,8 +178,8 @@ def test_another_processor_is_told_to_use_real_processes(reprise, monkeypatch) -
 
     assert code == 254
     assert "needs an x86-64 processor, and this is aarch64; try: --world local" in refused["error"]
-    with pytest.raises(Exception, match="aarch64; use --world local"):
-        _simulator()
+    with pytest.raises(Exception, match="this is aarch64"):
+        server_in_simulation(tmp_path)
 
 
 @pytest.mark.second_python

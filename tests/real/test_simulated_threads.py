@@ -11,9 +11,9 @@ from beside_linux import printed
 from lockstep_lab import ending_of, python, simulated
 
 from cluster.worlds.lockstep import clock_page
+from commands.campaign.doctor.ways_in import server_in_simulation
 from commands.campaign.systems import simulation
 from commands.cli import main
-from commands.cli.doctor import _simulator
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -220,6 +220,6 @@ def test_doctor_and_verdict_say_if_the_processor_cannot_hide_rdrand(
     )
     for module in (clock_page, simulation):
         monkeypatch.setattr(module, "why_runs_may_differ", lambda: "it cannot trap cpuid")
-    assert _simulator().endswith("; it cannot trap cpuid")
+    assert server_in_simulation(tmp_path).endswith("; it cannot trap cpuid")
     assert main([*run.split(), str(tmp_path)]) == 0
     assert "limit:     it cannot trap cpuid" in capsys.readouterr().out

@@ -38,15 +38,15 @@ def kill_children() -> dict[int, str]:
     return killed
 
 
-def children(*, ended: bool = False) -> list[tuple[int, str]]:
-    """Return the children of this process, each with its command. Those that seem to have `ended`
-    may still have threads.
+def children(*, ended: bool = False, of: int = 0) -> list[tuple[int, str]]:
+    """Return the children `of` a process, by default this one, each with its command. Those that
+    seem to have `ended` may still have threads.
     """
     found = []
     for folder in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
             state, parent = (folder / "stat").read_bytes().rpartition(b")")[2].split()[:2]
-            if int(parent) == os.getpid() and (ended or state != b"Z"):
+            if int(parent) == (of or os.getpid()) and (ended or state != b"Z"):
                 words = (folder / "cmdline").read_bytes().replace(b"\0", b" ")
                 found.append((int(folder.name), words.decode(errors="replace").strip()[:200]))
     return found

@@ -1,53 +1,128 @@
-"""``reprise doctor``: results and exit codes."""
+"""``reprise doctor``: its rows and exit codes, and probes that go wrong."""
 
 from __future__ import annotations
 
 import json
+import os
+import signal
+import subprocess
+import tempfile
+from pathlib import Path
 
 import pytest
 
-from commands.cli import doctor, main
+from cluster.worlds.errors import WorldMissing
+from cluster.worlds.local.cleanup import start_ticks
+from commands.campaign.doctor import examination, parts, probe_process
+from commands.campaign.doctor.probe_process import Outcome, Probe, run_probes
+from commands.cli import main
+
+pytestmark = pytest.mark.slow
 
 
-@pytest.mark.slow
-def test_worlds_of_this_version_work_here(capsys: pytest.CaptureFixture[str]) -> None:
-    """On a machine that runs the tests, sim and local work; docker may be missing; hosts of ssh are
-    reached when they are named.
-    """
-    assert main(["doctor", "--json"]) == 0
-
-    found = json.loads(capsys.readouterr().out)
-    assert [found[world]["state"] for world in ("sim", "local", "ssh")] == [
-        "works",
-        "works",
-        "works",
-    ]
-    assert found["docker"]["state"] == "works" or found["docker"]["install"]
+def working(_folder: Path) -> str:
+    return "fine"
 
 
-def test_missing_thing_comes_with_its_remedy(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """What is missing is followed by the one command that installs it; it does not fail
-    the worlds.
-    """
-    monkeypatch.setattr(doctor.shutil, "which", lambda _program, **_: None)
+def refused(_folder: Path) -> str:
+    raise WorldMissing("no loopback", "ip link set lo up")
+
+
+@pytest.fixture
+def probes(monkeypatch: pytest.MonkeyPatch) -> dict[str, Probe]:
+    """The table of probes, in which all work at once."""
+    table = dict.fromkeys(examination.PROBES, Probe(working))
+    monkeypatch.setattr(examination, "PROBES", table)
+    return table
+
+
+def test_the_ways_in_come_first(probes, capsys) -> None:
+    """One that does not work has its reason and remedy; what our tests need is left out."""
+    probes["compose file"] = Probe(refused)
 
     assert main(["doctor"]) == 0
 
+    ways_in, others = capsys.readouterr().out.split("\n\n")
+    assert ways_in.splitlines() == [
+        "the main job                             works  run",
+        "my server or application, in real time   works  fine",
+        "my server or application, in simulation  works  fine",
+        "a compose file                           does not work",
+        "    no loopback",
+        "    try: ip link set lo up",
+        "a library                                works  fine",
+    ]
+    assert "report tests" not in others
+
+
+def test_missing_thing_comes_with_its_remedy(probes, capsys, monkeypatch) -> None:
+    """What is missing is followed by the command that installs it, and is no error."""
+    probes |= {"systems": Probe(parts.systems), "report tests": Probe(parts.browser)}
+    monkeypatch.setattr("shutil.which", lambda _program, **_: None)
+
+    assert main(["doctor", "--tests"]) == 0
+
     output = capsys.readouterr().out
-    assert "missing" in output
     assert "apt-get install -y chromium" in output
     assert "redis is not installed" in output
 
 
-@pytest.mark.slow
-def test_broken_world_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A world that does not work here makes the examination fail."""
+@pytest.mark.parametrize("world", ["sim", "local"])
+def test_broken_world_is_an_error(probes, capsys, world: str) -> None:
+    """The main job needs both. JSON has the rows and fields of earlier releases."""
+    probes[world] = Probe(refused)
 
-    def refuse(*_arguments: object) -> None:
-        raise OSError("no loopback")
+    assert main(["doctor", "--json"]) == 254
 
-    monkeypatch.setattr(doctor.socket.socket, "bind", refuse)
+    rows = json.loads(capsys.readouterr().out)
+    assert rows[world] == {
+        "state": "missing",
+        "detail": "no loopback",
+        "install": "ip link set lo up",
+    }
+    assert {"docker", "node image", "mounted disks", "isolated hosts", "simulator"} < rows.keys()
+    assert {"systems", "kernel disks", "ssh", "report tests"} < rows.keys()
 
-    assert main(["doctor"]) == 254
+
+@pytest.mark.parametrize("is_checkout", [True, False])
+def test_a_library_that_would_be_fetched_is_not_missing(monkeypatch, is_checkout: bool) -> None:
+    """An installed package names the extra instead."""
+    monkeypatch.setattr(parts, "find_spec", lambda _library: None)
+    monkeypatch.setattr(parts, "can_fetch", lambda: is_checkout)
+    monkeypatch.delenv("REPRISE_HOSTS", raising=False)
+
+    outcomes = run_probes({"ssh": Probe(parts.ssh), "systems": Probe(parts.systems)})
+
+    assert outcomes["ssh"].works is is_checkout
+    assert ("[systems]" not in outcomes["systems"].remedy) is is_checkout
+
+
+def test_a_probe_that_raises_crashes_or_hangs_ends_only_itself(monkeypatch, tmp_path) -> None:
+    """Its files and processes are removed."""
+
+    def crashing(folder: Path) -> None:
+        (folder / "file").touch()
+        daemon = subprocess.Popen(["sleep", "600"], start_new_session=True)
+        (tmp_path / "pid").write_text(str(daemon.pid))
+        os.kill(os.getpid(), signal.SIGKILL)
+
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    monkeypatch.setattr(probe_process, "GRACE_S", 0.1)
+
+    outcomes = run_probes(
+        {
+            "raises": Probe(lambda _folder: {}["key"]),
+            "crashes": Probe(crashing),
+            "hangs": Probe(lambda _folder: signal.raise_signal(signal.SIGSTOP), timeout_s=0.2),
+            "works": Probe(working),
+        }
+    )
+
+    assert outcomes == {
+        "raises": Outcome(False, "KeyError: 'key'"),
+        "crashes": Outcome(False, "the probe has crashed"),
+        "hangs": Outcome(False, "the probe has not ended within 0.2 s"),
+        "works": Outcome(True, "fine"),
+    }
+    assert not start_ticks(int((tmp_path / "pid").read_text()))
+    assert [path.name for path in tmp_path.iterdir()] == ["pid"]

@@ -1,0 +1,178 @@
+"""The probes of further worlds and programs; see `Probe.call`."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Mapping
+from contextlib import closing
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Final
+
+from cluster.command_name import CALLED
+from cluster.systems.catalogue import SHIPPED
+from cluster.systems.missing_library import install_command
+from cluster.worlds.docker.base import OFFICIAL
+from cluster.worlds.docker.daemon import connect, daemon_socket, require_daemon_here, require_host
+from cluster.worlds.docker.image import present_image
+from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.host.loop_disk import require_loop_disks
+from cluster.worlds.host.power_disk.power_disk import PowerDisk, require_mount
+from cluster.worlds.isolated.unprivileged import try_isolation
+from cluster.worlds.ssh.agent_pool import examine
+from cluster.worlds.system.programs import which
+from commands.campaign.extras import CLIENTS, require
+from commands.campaign.run.places import reach_from_environment
+
+
+def can_fetch() -> bool:
+    """Return whether `require` would fetch a library, as it does in a checkout."""
+    return Path(sys.prefix).resolve() == (Path(__file__).parents[3] / ".venv").resolve()
+
+
+def _is_fetched_later(library: str) -> bool:
+    return find_spec(library) is None and can_fetch()
+
+
+def _is_missing(library: str) -> bool:
+    return find_spec(library) is None and not can_fetch()
+
+
+def docker(_folder: Path) -> str:
+    """Reach the daemon, with the rights that faults need."""
+    require_host()
+    path = daemon_socket()
+    if _is_fetched_later("docker"):
+        return f"--world docker: a daemon at {path}; the first run fetches its library"
+    with closing(connect()) as client:
+        require_daemon_here(client)
+        return f"--world docker: Docker {client.version()['Version']}, root, nft"
+
+
+def node_image(_folder: Path) -> str:
+    """Look for the image of the reference cluster."""
+    daemon_socket()
+    if _is_fetched_later("docker"):
+        raise WorldMissing("not used yet; the first run builds it if necessary", f"{CALLED} image")
+    with closing(connect()) as client:
+        tag = present_image(client)
+    if tag is None and shutil.which("mmdebstrap") is None:
+        raise WorldMissing(
+            f"not built; if {OFFICIAL} cannot be pulled, the base image is made with mmdebstrap",
+            "apt-get install -y mmdebstrap",
+        )
+    if tag is None:
+        raise WorldMissing("not built or out of date; the first run builds it", f"{CALLED} image")
+    return tag
+
+
+def ssh(_folder: Path) -> str:
+    """Examine the hosts that the environment names."""
+    libraries = ("paramiko", "tenacity")
+    if missing := [*filter(_is_missing, libraries)]:
+        raise WorldMissing(
+            f"the Python package {missing[0]} is missing",
+            install_command("reprise-harness[worlds]"),
+        )
+    reach = reach_from_environment(os.environ)
+    if not reach.hosts:
+        return "--world ssh: set REPRISE_HOSTS=user@host,... to examine hosts too"
+    for library in libraries:
+        require(library, "worlds", "the world ssh")
+    results = examine(reach, len(reach.hosts))
+    return "; ".join(
+        f"{host}: {_describe_host(result.missing)}"
+        for host, result in zip(reach.hosts, results, strict=True)
+    )
+
+
+_EXTRAS: Final = {
+    "cut": "network partitions by the kernel",
+    "link-faults": "packet loss and delay",
+    "limits": "resource limits",
+    "disk": "mounted disks",
+    "realtime": "wall clock faults",
+}
+"""Capability that a host may lack -> description."""
+
+
+def _describe_host(missing: Mapping[str, tuple[str, str]]) -> str:
+    """Describe what a host supports besides running nodes, and why the rest is missing."""
+    supported = ["nodes", *(text for name, text in _EXTRAS.items() if name not in missing)]
+    unsupported = [
+        f"no {_EXTRAS[name]}: {reason}{f' ({remedy})' if remedy else ''}"
+        for name, (reason, remedy) in missing.items()
+    ]
+    return " - ".join([", ".join(supported), *unsupported])
+
+
+def mounted_disks(folder: Path) -> str:
+    """Mount a disk as the reference cluster does, or else as systems do, and cut its power."""
+    try:
+        require_mount()
+    except WorldMissing as missing:
+        try:
+            try_isolation()
+        except WorldMissing:
+            raise missing from None
+        from cluster.worlds.lockstep import linux  # noqa: PLC0415 - needs Linux
+
+        linux.stand_for(0, 0)
+        linux.call("unshare", linux.NEW_MOUNTS)
+        _cut_power(folder)
+        return f"for your own programs, but not for the reference cluster: {missing}"
+    _cut_power(folder)
+    return "FUSE: disks of real nodes can lose their power"
+
+
+def _cut_power(folder: Path) -> None:
+    original = folder / "original"
+    original.write_text("text")
+    with PowerDisk(folder / "source", folder / "mount") as disk:
+        copy = disk.mount / "copy"
+        if subprocess.run(
+            ["cp", "-p", original, copy], capture_output=True, check=False
+        ).returncode:
+            raise WorldFailed("cp -p fails on a mounted disk")
+        disk.settle()
+        (disk.mount / "unsynced").touch()
+        disk.power_loss()
+        if [*disk.mount.iterdir()] != [copy]:
+            raise WorldFailed("a power loss does not leave exactly what was synced")
+
+
+def systems(_folder: Path) -> str:
+    """Look for the programs of the shipped systems, and the libraries of their clients."""
+    remedies = {}
+    for entry in SHIPPED:
+        kind = entry.load()
+        # A system without a version of its own runs the user's program.
+        if kind.version and not which(kind.version[0]):
+            remedies[f"{entry.name} is not installed"] = kind.install
+    if names := [name for name, library in CLIENTS.items() if _is_missing(library)]:
+        remedies[f"no client for {', '.join(names)}"] = install_command("reprise-harness[systems]")
+    if remedies:
+        raise WorldMissing("; ".join(remedies), " && ".join(dict.fromkeys(remedies.values())))
+    return f"--system {', '.join(entry.name for entry in SHIPPED)}"
+
+
+def kernel_disks(_folder: Path) -> str:
+    """Look for what the tests need that compare the mounted disk with real file systems."""
+    try:
+        require_loop_disks()
+    except WorldMissing as missing:
+        raise WorldMissing(f"{missing}; tests that need them are skipped", missing.remedy) from None
+    return "ext4 and xfs on loop devices, root"
+
+
+def browser(_folder: Path) -> str:
+    """Look for the browser of the tests."""
+    program = shutil.which("chromium")
+    if program is None:
+        raise WorldMissing(
+            "no chromium; tests of the HTML report are skipped", "apt-get install -y chromium"
+        )
+    return program

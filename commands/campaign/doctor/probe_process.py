@@ -1,0 +1,156 @@
+"""Run probes so that one that fails, crashes or hangs ends only itself, and leaves nothing behind.
+
+Each probe has two processes. The worker calls it. The supervisor ends the worker when its time is
+up or the command has ended, even by SIGKILL, and then removes its processes, mounts and files.
+"""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+import tempfile
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from multiprocessing.connection import Connection, wait
+from multiprocessing.process import BaseProcess
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.host.orphans import adopt_orphans, children, kill_children
+from cluster.worlds.platforms import linux_obstacle
+from commands.campaign.run.cleanup import clean_up_killed_runs
+from harness.errors import HarnessError
+
+GRACE_S = 10.0
+"""How long a worker may take to undo its work after SIGTERM."""
+_SIDE_BY_SIDE_MAX: Final = 4
+_INTERRUPTS: Final = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
+_FORK: Final = multiprocessing.get_context("fork")
+
+
+class Probe(msgspec.Struct, frozen=True):
+    """One thing to try."""
+
+    call: Callable[[Path], str]
+    """Gets an empty folder. Returns what works, or raises WorldFailed."""
+    timeout_s: float = 60.0
+
+
+class Outcome(msgspec.Struct, frozen=True):
+    """What a probe has shown."""
+
+    works: bool
+    detail: str
+    remedy: str = ""
+
+
+def run_probes(probes: Mapping[str, Probe]) -> dict[str, Outcome]:
+    """Run `probes`, a few at a time, and return their outcomes by name."""
+    waiting = list(probes)
+    running: dict[Connection, str] = {}
+    supervisors: list[BaseProcess] = []
+    outcomes = {}
+    try:
+        while waiting or running:
+            while waiting and len(running) < _SIDE_BY_SIDE_MAX:
+                name = waiting.pop(0)
+                ours, theirs = _FORK.Pipe()
+                running[ours] = name
+                supervisor = _FORK.Process(target=_supervise, args=(probes[name], theirs, running))
+                before = signal.pthread_sigmask(signal.SIG_BLOCK, _INTERRUPTS)
+                try:
+                    supervisor.start()  # it keeps these signals blocked
+                    supervisors.append(supervisor)
+                finally:
+                    theirs.close()
+                    signal.pthread_sigmask(signal.SIG_SETMASK, before)
+            ready = wait(running)
+            for connection in [connection for connection in running if connection in ready]:
+                with connection:
+                    outcomes[running.pop(connection)] = _receive(connection)
+    finally:
+        for connection in running:
+            connection.close()
+        for started in supervisors:
+            started.join()
+    return outcomes
+
+
+def _receive(connection: Connection) -> Outcome:
+    try:
+        outcome: Outcome = connection.recv()
+    except EOFError:
+        return Outcome(False, "the probe has crashed")
+    return outcome
+
+
+def _supervise(probe: Probe, command: Connection, inherited: Mapping[Connection, str]) -> None:
+    """Send the outcome of `probe` to `command`; give up when that closes its end."""
+    os.setsid()
+    for connection in inherited:
+        connection.close()
+    try:
+        with tempfile.TemporaryDirectory(
+            prefix="reprise-doctor-", ignore_cleanup_errors=True
+        ) as folder:
+            outcome = _watch_worker(probe, Path(folder), command)
+    except OSError as error:
+        outcome = _failure(error)
+    with suppress(ConnectionError):
+        command.send(outcome)
+
+
+def _watch_worker(probe: Probe, folder: Path, command: Connection) -> Outcome:
+    os.environ["TMPDIR"] = tempfile.tempdir = str(folder)
+    is_linux = not linux_obstacle()
+    if is_linux:
+        adopt_orphans()
+    ours, theirs = _FORK.Pipe()
+    worker = _FORK.Process(target=_work, args=(probe, folder, theirs))
+    worker.start()
+    theirs.close()
+    if ours in wait([ours, command], probe.timeout_s):
+        outcome = _receive(ours)
+    else:
+        outcome = Outcome(False, f"the probe has not ended within {probe.timeout_s:g} s")
+        worker.terminate()
+        worker.join(GRACE_S)
+    if not is_linux:
+        worker.kill()
+    else:
+        _kill_below(os.getpid())
+        kill_children()
+        with suppress(WorldFailed, OSError):  # the next run tries again
+            clean_up_killed_runs(containers=False)
+    return outcome
+
+
+def _kill_below(parent: int) -> None:
+    """Kill without waiting: a process in a call to a stuck disk ends only after that daemon."""
+    for pid, _command in children(of=parent):
+        _kill_below(pid)
+        with suppress(ProcessLookupError, PermissionError):
+            os.kill(pid, signal.SIGKILL)
+
+
+def _work(probe: Probe, folder: Path, supervisor: Connection) -> None:
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with suppress(KeyboardInterrupt):
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, _INTERRUPTS)
+        try:
+            outcome = Outcome(True, probe.call(folder))
+        except Exception as error:  # noqa: BLE001 - whatever it is, the other probes go on
+            outcome = _failure(error)
+        supervisor.send(outcome)
+    os._exit(0)  # without waiting for threads that the probe has left
+
+
+def _failure(error: Exception) -> Outcome:
+    detail = " ".join(str(error).split())
+    if not isinstance(error, WorldFailed | HarnessError):
+        detail = f"{type(error).__name__}: {detail}"
+    return Outcome(False, detail, error.remedy if isinstance(error, WorldMissing) else "")

@@ -1,0 +1,122 @@
+"""The real runs of ``reprise doctor``: they tell a broken disk, and leave nothing behind."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+from lacking_machine import NO_MTAB, NO_ROOT
+
+from commands.campaign.doctor.examination import PROBES, WAYS_IN
+from commands.campaign.doctor.probe_process import run_probes
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+ROOT = Path(__file__).parents[2]
+BROKEN_DISK = """
+import sys
+if "cluster.worlds.host.power_disk" in sys.orig_argv:
+    from cluster.worlds.host.power_disk.operations import Operations
+    def refuse(*arguments):
+        raise OSError(22, "broken")
+    Operations.utimens = refuse
+"""
+KILLED_DAEMON = """
+import pathlib, sys
+from cluster.worlds.host.power_disk.power_disk import PowerDisk
+folder = pathlib.Path(sys.argv[1])
+with PowerDisk(folder / "source", folder / "mount") as disk:
+    disk._process.kill()
+disk.mount.rmdir()
+"""
+MOUNTED_DISKS = """
+import pathlib, sys
+from commands.campaign.doctor.parts import mounted_disks
+print(mounted_disks(pathlib.Path(sys.argv[1])))
+"""
+
+
+@pytest.fixture(autouse=True)
+def _machine(require) -> None:
+    require("fuse", "mounts disks that lose power")
+    require("namespaces", "isolates nodes")
+
+
+def start_doctor(folder: Path) -> subprocess.Popen[bytes]:
+    folders = dict.fromkeys(("TMPDIR", "XDG_CACHE_HOME"), str(folder))
+    return subprocess.Popen(
+        [sys.executable, "-m", "commands.cli", "doctor", "--json"],
+        cwd=folder,
+        env={**os.environ, **folders, "PYTHONPATH": str(ROOT)},
+        stdout=subprocess.PIPE,
+    )
+
+
+def has_mounts(folder: Path) -> bool:
+    return os.fsencode(folder) in Path("/proc/mounts").read_bytes()
+
+
+def images_of_probes() -> set[bytes]:
+    return set(subprocess.check_output(["docker", "images", "--quiet", "reprise-doctor"]).split())
+
+
+def test_every_way_in_works_here_and_nothing_stays(require, tmp_path: Path) -> None:
+    """No file, mount or image is left."""
+    require("compose", "is a way in")
+    images_before = images_of_probes()
+
+    with start_doctor(tmp_path) as doctor:
+        rows = json.loads(doctor.communicate()[0])
+
+    expected = [*WAYS_IN, "sim", "local", "mounted disks", "docker", "ssh"]
+    assert [rows[name] for name in expected if rows[name]["state"] != "works"] == []
+    assert doctor.returncode == 0
+    assert [*tmp_path.iterdir()] == []
+    assert images_of_probes() <= images_before
+
+
+@pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 130), (signal.SIGKILL, -9)])
+def test_an_interrupted_doctor_leaves_nothing(tmp_path: Path, number: int, code: int) -> None:
+    """The signal comes while a disk is mounted."""
+    with start_doctor(tmp_path) as doctor:
+        while not has_mounts(tmp_path):
+            assert doctor.poll() is None
+            time.sleep(0.02)
+        doctor.send_signal(number)
+        doctor.communicate()  # the processes that clean up have its output too
+
+    assert doctor.returncode == code
+    assert not has_mounts(tmp_path)
+    assert [*tmp_path.iterdir()] == []
+
+
+def test_a_disk_that_cannot_set_times_does_not_work(monkeypatch, tmp_path: Path) -> None:
+    """It can be mounted and written, but PostgreSQL would not start on it."""
+    (tmp_path / "sitecustomize.py").write_text(BROKEN_DISK)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+
+    outcomes = run_probes({name: PROBES[name] for name in ("isolated hosts", "mounted disks")})
+
+    for outcome in outcomes.values():
+        assert not outcome.works
+        assert "cp -p fails" in outcome.detail
+
+
+def test_the_disk_of_a_killed_daemon_is_unmounted_without_mtab(tmp_path: Path) -> None:
+    """Small containers lack that file."""
+    subprocess.run([*NO_MTAB, sys.executable, "-c", KILLED_DAEMON, tmp_path], cwd=ROOT, check=True)
+
+
+def test_disks_work_where_only_a_user_namespace_may_mount_them(tmp_path: Path) -> None:
+    """So it is where fusermount3 is not setuid."""
+    command = [*NO_ROOT, sys.executable, "-c", MOUNTED_DISKS, tmp_path]
+
+    detail = subprocess.check_output(command, cwd=ROOT, text=True)
+
+    assert detail.startswith("for your own programs, but not for the reference cluster")
