@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 import pytest
-from lacking_machine import NO_MTAB, NO_ROOT
+from lacking_machine import NO_ROOT
 
 from commands.campaign.doctor.examination import PROBES, WAYS_IN
 from commands.campaign.doctor.probe_process import run_probes
@@ -26,14 +26,6 @@ if "cluster.worlds.host.power_disk" in sys.orig_argv:
     def refuse(*arguments):
         raise OSError(22, "broken")
     Operations.utimens = refuse
-"""
-KILLED_DAEMON = """
-import pathlib, sys
-from cluster.worlds.host.power_disk.power_disk import PowerDisk
-folder = pathlib.Path(sys.argv[1])
-with PowerDisk(folder / "source", folder / "mount") as disk:
-    disk._process.kill()
-disk.mount.rmdir()
 """
 MOUNTED_DISKS = """
 import pathlib, sys
@@ -106,11 +98,6 @@ def test_a_disk_that_cannot_set_times_does_not_work(monkeypatch, tmp_path: Path)
     for outcome in outcomes.values():
         assert not outcome.works
         assert "cp -p fails" in outcome.detail
-
-
-def test_the_disk_of_a_killed_daemon_is_unmounted_without_mtab(tmp_path: Path) -> None:
-    """Small containers lack that file."""
-    subprocess.run([*NO_MTAB, sys.executable, "-c", KILLED_DAEMON, tmp_path], cwd=ROOT, check=True)
 
 
 def test_disks_work_where_only_a_user_namespace_may_mount_them(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from lacking_machine import NO_COMPILER, NO_FUSE, NO_PTRACE, NO_ROOT, NO_USER_NAMESPACES
+from lacking_machine import NO_COMPILER, NO_FUSE, NO_MTAB, NO_PTRACE, NO_ROOT, NO_USER_NAMESPACES
 
 import cluster
 
@@ -150,6 +150,7 @@ def test_disks_that_cannot_be_mounted_are_refused(
         (NO_USER_NAMESPACES, "local", SYSTEM, "sudo sysctl user.max_user_namespaces=", []),
         (NO_USER_NAMESPACES, "sim", SYSTEM, "sudo sysctl user.max_user_namespaces=", []),
         (NO_COMPILER, "local", ("--nemesis", "realtime"), "apt-get install gcc", ["sim"]),
+        (NO_MTAB + NO_ROOT, "local", ("-o", "disk=mounted"), "/etc/mtab is missing", ["sim"]),
         (NO_ROOT, "docker", (), "the group docker", ["local"]),
         (NO_ROOT, "docker", ("--nemesis", "packet"), "the group docker", ["sim"]),
     ],

@@ -200,6 +200,11 @@ class PowerDisk:
         Raises WorldMissing and WorldFailed.
         """
         require_fuse()
+        if os.geteuid() != 0 and not os.path.exists("/etc/mtab"):
+            raise WorldUnavailable(
+                "/etc/mtab is missing, so fusermount3 could not unmount this user's disks",
+                "sudo ln -s /proc/mounts /etc/mtab",
+            )
         unmount_stale()
         remove_stale()
         if os.path.ismount(self.mount):
@@ -226,7 +231,7 @@ class PowerDisk:
             if reason.startswith(_MOUNT_REFUSED):
                 raise _mount_refused(messages)
             if "libfuse" in reason:
-                raise WorldUnavailable(f"disks cannot be mounted: {reason}", _INSTALL)
+                raise WorldUnavailable(f"disks cannot be mounted: {reason}")
             raise WorldFailed(f"{self.mount}: cannot mount a disk that can lose power: {reason}")
 
     def power_loss(self, seed: int | None = None, *, in_order: bool = False) -> None:
@@ -366,9 +371,9 @@ def _unmount(mount: str) -> None:
     """Unmount a disk, even if it is in use, unless another harness has done so meanwhile. Raises
     WorldFailed.
     """
-    # For root fusermount3 wants to update /etc/mtab, which not every machine has.
-    command = ["umount", "-c", "-l"] if os.geteuid() == 0 else ["fusermount3", "-u", "-z"]
-    done = subprocess.run([*command, mount], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        ["fusermount3", "-u", "-z", mount], capture_output=True, text=True, check=False
+    )
     if done.returncode != 0 and (os.path.ismount(mount) or _is_dead(Path(mount))):
         raise WorldFailed(f"{mount}: cannot be unmounted: {done.stderr.strip()}")
 
