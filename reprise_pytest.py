@@ -1,7 +1,8 @@
-"""The pytest plug-in: the fixture `chaos` (docs/pytest.md). It imports none of
-Reprise's packages.
+"""The pytest plug-in: the fixture `chaos`, and the rule that stores are not collected
+(docs/pytest.md). It imports none of Reprise's packages.
 """
 
+import re
 import shlex
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,9 @@ from reprise_child import PROGRAM, Answer, call, explore
 
 __tracebackhide__ = True
 _VERDICTS: dict[object, str] = {True: "valid", False: "invalid", "unknown": "unknown"}
+_START_TIME = re.compile(r"\d{8}T\d{6}(\.\d+)?Z(-\d+)?")
+_OF_RESULTS = ("scenario.toml", "results.json", "plan.toml", "cause-1")
+"""The folder of a run, a night or an exploration has one of these."""
 
 
 class ChaosResult:
@@ -98,6 +102,18 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("reprise", "fault injection with the fixture chaos")
     group.addoption("--chaos-store", metavar="DIR", help="folder for runs (default: ROOTDIR/store)")
     group.addoption("--chaos-seed", metavar="N", type=int, help="seed of calls that name none")
+
+
+def pytest_ignore_collect(collection_path: Path) -> bool | None:
+    """Leave out stored runs, which hold regression tests and copies of the project.
+
+    A store may have any name, or be the project's own folder. pytest does not ask about the paths
+    on its command line.
+    """
+    folder = collection_path.readlink() if collection_path.is_symlink() else collection_path
+    if not _START_TIME.fullmatch(folder.name):
+        return None
+    return any((collection_path / name).exists() for name in _OF_RESULTS) or None
 
 
 @pytest.fixture

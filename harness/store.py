@@ -342,6 +342,14 @@ def _is_link(folder: Path) -> bool:
     return folder.is_symlink() or folder.parent.is_symlink()
 
 
+def hide_from_pytest(folder: Path) -> None:
+    """Keep a pytest that lacks our plug-in from collecting `folder`. A ``conftest.py`` could do so
+    too, but would take the place of the project's own in ``import conftest``.
+    """
+    note = b"# This is no virtual environment, but pytest leaves out a folder with this file.\n"
+    write_atomically(folder / "pyvenv.cfg", note)
+
+
 def link_or_copy(file: str | Path, copy: str | Path) -> None:
     """Make a hard link, which takes no space, or a copy where that is not possible."""
     try:

@@ -23,7 +23,7 @@ from commands.campaign.project.references import References
 from commands.campaign.project.systems import is_file
 from harness.records.project import COPIES, Project, has_project, read_project, write_project
 from harness.scenario import Scenario
-from harness.store import RunFolder
+from harness.store import RunFolder, hide_from_pytest
 
 BYTES_MAX: Final = 64_000_000
 """A run keeps copies up to this size in all, the smallest files first."""
@@ -59,6 +59,7 @@ def copy_project(project: Project, run: Path, *, like: Path) -> None:
         # Whoever can read the run can replay it, and its owner can edit the copy.
         shutil.copymode(like, copy)
     restore_modes(project, run / COPIES)
+    hide_from_pytest(run)
 
 
 def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:

@@ -17,7 +17,7 @@ from harness.records.failure_cause import Cause, findings_of
 from harness.records.project import Project, read_project
 from harness.records.shrunk import TEST_FILE, FailureRate
 from harness.scenario import Scenario, dump_scenario, workloads_in
-from harness.store import RunFolder
+from harness.store import RunFolder, hide_from_pytest
 
 SEEDS_MIN, SEEDS_MAX = 5, 30
 MISSED_MAX: Final = 0.01
@@ -74,6 +74,7 @@ def write_test(run: RunFolder, scenario: Scenario, cause: Cause, rate: FailureRa
         scenario=_literal(dump_scenario(_portable(scenario, project, run))),
     )
     (file := run.path / TEST_FILE).write_text(text, encoding="utf-8")
+    hide_from_pytest(run.path)
     return file
 
 
