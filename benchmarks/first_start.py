@@ -1,53 +1,98 @@
-"""Measure the first start of a fresh clone: ``python3 benchmarks/first_start.py``.
+"""Measure the first ``./reprise run`` of a fresh clone: ``python3 benchmarks/first_start.py``.
 
-It clones the checkout's HEAD to a temporary folder, and installs with empty caches. Prints the
-seconds and megabytes until a command can begin, then the whole output of ``./reprise run``.
+It clones the checkout's HEAD to a temporary folder, and installs with empty caches. With
+``--beside COMMIT`` that commit takes turns with it. CPU time is that of all descendants.
 """
 
 from __future__ import annotations
 
 import argparse
+import ctypes
 import os
 import resource
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
+from contextlib import suppress
 from pathlib import Path
+from statistics import median
+from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parents[1]
+_PR_SET_CHILD_SUBREAPER = 36
 
 
-def timed(clone: Path, *arguments: str) -> None:
-    """Run the script of `clone`, and print what it took."""
-    print(f"$ ./reprise {' '.join(arguments)}", flush=True)
-    environment = {**os.environ, "PIP_NO_CACHE_DIR": "1", "UV_NO_CACHE": "1"}
-    cpu_s, began_s = children_cpu_s(), time.monotonic()
-    subprocess.run(["./reprise", *arguments], cwd=clone, env=environment, check=True)
-    wall_s, cpu_s = time.monotonic() - began_s, children_cpu_s() - cpu_s
-    megabytes = int(subprocess.check_output(["du", "-sk", clone]).split()[0]) * 1024 / 1e6
-    print(f"-> {wall_s:.1f} s, {cpu_s:.1f} CPU seconds; the clone has {megabytes:.0f} MB\n")
+class Cost(NamedTuple):
+    """What a first start has taken."""
+
+    cpu_s: float
+    installing_cpu_s: float
+    wall_s: float
+    megabytes: float
+
+    def __str__(self) -> str:
+        return (
+            f"{self.cpu_s:.1f} CPU seconds, {self.installing_cpu_s:.1f} of them to install; "
+            f"{self.wall_s:.1f} s; .venv has {self.megabytes:.0f} MB"
+        )
 
 
-def children_cpu_s() -> float:
-    """Return the processor time of all children that have ended."""
+def first_start(commit: str, folder: Path, *, runs: bool) -> Cost:
+    """Clone `commit` into `folder`, install, and run the main job, which must pass."""
+    clone = folder / "reprise"
+    revision = subprocess.check_output(["git", "-C", ROOT, "rev-parse", commit], text=True).strip()
+    subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, clone], check=True)
+    subprocess.run(["git", "-C", clone, "checkout", "--quiet", "--detach", revision], check=True)
+    caches = {"PIP_NO_CACHE_DIR": "1", "UV_NO_CACHE": "1", "XDG_CACHE_HOME": str(folder / "cache")}
+    environment = {**os.environ, **caches}
+    before_cpu_s, began_s = descendants_cpu_s(), time.monotonic()
+    subprocess.run(["./reprise", "--version"], cwd=clone, env=environment, check=True)
+    installing_cpu_s = descendants_cpu_s() - before_cpu_s
+    if runs:
+        subprocess.run(["./reprise", "run"], cwd=clone, env=environment, check=True)
+    wall_s = time.monotonic() - began_s
+    cpu_s = descendants_cpu_s() - before_cpu_s
+    kibibytes = int(subprocess.check_output(["du", "-sk", clone / ".venv"]).split()[0])
+    return Cost(cpu_s, installing_cpu_s, wall_s, kibibytes * 1024 / 1e6)
+
+
+def descendants_cpu_s() -> float:
+    """Wait for the orphans, and return the processor time of all descendants so far."""
+    with suppress(ChildProcessError):
+        while True:
+            os.wait()
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime
 
 
 def main() -> None:
-    """Clone, install and run."""
+    """Print each measurement, then the medians and their ratio."""
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--beside", metavar="COMMIT", help="compare with this commit")
+    parser.add_argument("--times", type=int, default=3, help="clones of each commit (default: 3)")
     parser.add_argument("--no-run", action="store_true", help="only install")
     options = parser.parse_args()
-    installer = "uv" if shutil.which("uv") else "pip"
-    print(f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}, installer {installer}\n")
-    with tempfile.TemporaryDirectory() as folder:
-        clone = Path(folder, "reprise")
-        subprocess.run(["git", "clone", "--quiet", ROOT, clone], check=True)
-        timed(clone, "--version")
-        if not options.no_run:
-            timed(clone, "run")
+    if sys.platform == "linux":  # or the time of orphans would be lost
+        ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    print(
+        f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}, "
+        f"installer {'uv' if shutil.which('uv') else 'pip'}, "
+        f"PYTHONDONTWRITEBYTECODE={os.environ.get('PYTHONDONTWRITEBYTECODE', '')}\n",
+        flush=True,
+    )
+    costs: dict[str, list[Cost]] = {commit: [] for commit in ("HEAD", options.beside) if commit}
+    for _ in range(options.times):
+        for commit, measured in costs.items():
+            with tempfile.TemporaryDirectory() as folder:
+                measured.append(first_start(commit, Path(folder), runs=not options.no_run))
+            print(f"-> {commit}: {measured[-1]}\n", flush=True)
+    medians = {commit: Cost(*map(median, zip(*costs[commit], strict=True))) for commit in costs}
+    for commit, cost in medians.items():
+        print(f"median of {commit}: {cost}")
+    if options.beside:
+        print(f"ratio of CPU time: {medians['HEAD'].cpu_s / medians[options.beside].cpu_s:.2f}")
 
 
 if __name__ == "__main__":
