@@ -8,9 +8,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
 
+from cluster.command_name import CALLED
+from cluster.systems.optional_libraries import can_fetch
+
 
 def install_command(requirement: str) -> str:
     """Return the command that installs `requirement` where Reprise is installed."""
+    if requirement.startswith("reprise-harness[") and can_fetch():
+        return f"{CALLED} fetch"
     pip = [sys.executable, "-m", "pip", "install"]
     if find_spec("pip") is None:  # uv makes environments without it
         pip = ["uv", "pip", "install", "--python", sys.executable]

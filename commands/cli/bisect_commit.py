@@ -26,6 +26,7 @@ from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.bisect.clone import Clone, own_environment
 from commands.campaign.bisect.rules import Runs, TestedCommit, is_rate_measured, mark_of
 from commands.campaign.project.copies import copy_in
+from commands.campaign.project.systems import fetch_for_repeats
 from commands.campaign.repeating.exact_repeats import facts_of_reproducer, likeliest_to_fail
 from commands.campaign.repeating.interface import Job
 from commands.campaign.run.cutting_off import OutOfTime
@@ -188,6 +189,7 @@ def _outcomes(request: Request, folder: Path) -> Generator[Outcome]:
     )
     scenario = likeliest_to_fail(job, request.cause)
     facts = facts_of_reproducer(run, request.cause)
+    fetch_for_repeats(scenario)
     job.prepare(scenario)
     # The run's own seed was chosen because it fails, so it would make the rate look too high.
     seeds = range(scenario.seed + 1, scenario.seed + _SEEDS_MAX)

@@ -12,12 +12,13 @@ from __future__ import annotations
 import fcntl
 import os
 import re
+import runpy
 import shutil
 import subprocess
 import sys
 import sysconfig
+import tempfile
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -27,9 +28,24 @@ in it.
 """
 
 _PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
-_ALWAYS_IMPORTED = ("click", "jinja2", "msgspec", "numpy/_core", "numpy/lib", "rich")
-_ON_DEMAND = ("aiormq", "distributed", "numba", "pyarrow")  # not in requirements.lock
-_INSTALLERS_MAX = 4
+_USUAL_IMPORTS = (
+    "import apsw, click, crc32c, jinja2, msgspec, numpy.ma, numpy.typing, rich.progress, tomli_w"
+)
+"""Compiles the small part of the libraries that commands load."""
+_FOR_USERS, _FOR_TESTS = "requirements.lock", "requirements-dev.lock"
+_VERSIONS = f"versions-from-{_FOR_TESTS}"
+"""In the environment: the lock that gave optional libraries their versions."""
+_OPTIONAL_LIBRARIES = "cluster/systems/optional_libraries.py"
+_FINDER = (
+    "import sys; sys.meta_path.insert(0, type('OptionalLibraries', (), {{'find_spec': "
+    "lambda name, *_, **__: __import__('reprise_libraries').before_import(name) "
+    "if name in {missing} else None}}))\n"
+)
+"""A line of ``reprise.pth``. It imports nothing at the start of Python: for a simulated node, one
+more file to open would change every stored run.
+"""
+_OFFLINE = re.compile(r"(?i)retrying|connection|network|from versions: none|failed to fetch")
+"""What pip and uv say if they reach no index."""
 _MIRROR = re.compile(
     r"(?i)\s*(\[\[index]]|((extra.|default.|no.)?index(.url)?|find.links|proxy)\s*[=:])"
 )
@@ -39,7 +55,7 @@ _FOLDER = "import sysconfig; print(sysconfig.get_path('purelib'))"
 
 
 class _Failed(Exception):
-    """The environment cannot be built; the text says why."""
+    """The environment cannot be built; the text is what the program said that failed."""
 
 
 def make(root: Path, lock: Path, libraries: Sequence[str] = ()) -> None:
@@ -50,12 +66,10 @@ def make(root: Path, lock: Path, libraries: Sequence[str] = ()) -> None:
     with _only_one(root):
         if old.exists() and not place.exists():  # killed between the two renames
             old.rename(place)
-        present = [name for name in _ON_DEMAND if any(place.glob(f"lib/*/site-packages/{name}"))]
-        if _is_current(place, lock) and {*libraries} <= {*present}:
+        if _is_current(place, lock) and {*libraries} <= _versions(place).keys():
             return
-        developing = lock.with_name("requirements-dev.lock")
-        if _stamp(place, developing).exists():
-            lock = developing
+        if _stamp(place, root / _FOR_TESTS).exists():
+            lock = root / _FOR_TESTS
         for left in root.glob(".venv.*"):
             _remove(left)
         try:
@@ -64,9 +78,7 @@ def make(root: Path, lock: Path, libraries: Sequence[str] = ()) -> None:
                 _create(new, lock)
             else:
                 shutil.copytree(place, new, symlinks=True, copy_function=_link)
-                if libraries or not _has_installed(place, lock):
-                    _say(f"adding the packages of {lock.name} to .venv (once)")
-                    _add(new, "-c", str(developing), *present, *libraries, "-r", str(lock))
+                _update(new, lock, libraries)
             _complete(new, place, lock)
             if place.exists():
                 place.rename(old)
@@ -96,13 +108,29 @@ def _stamp(place: Path, lock: Path) -> Path:
 
 
 def _is_current(place: Path, lock: Path) -> bool:
-    stamp = _stamp(place, lock)
-    usable = os.access(place / "bin" / "python", os.X_OK)
-    return usable and stamp.is_file() and stamp.read_bytes() == lock.read_bytes()
+    copies = {_stamp(place, lock): lock, place / _VERSIONS: lock.with_name(_FOR_TESTS)}
+    return os.access(place / "bin" / "python", os.X_OK) and all(
+        copy.is_file() and copy.read_bytes() == original.read_bytes()
+        for copy, original in copies.items()
+    )
 
 
 def _pins(lock: Path) -> list[str]:
     return [line for line in lock.read_text().splitlines() if line and not line.startswith("#")]
+
+
+def _versions(place: Path) -> dict[str, str]:
+    """Return the version of each installed package, by its name in a lock."""
+    folders = place.glob("lib/*/site-packages/*.dist-info")
+    parts = (folder.stem.rpartition("-") for folder in folders)
+    return {name.lower().replace("_", "-"): version for name, _, version in parts}
+
+
+def _outdated(place: Path, lock: Path) -> list[str]:
+    """Return the packages that have the version of an earlier lock, but not that of `lock`."""
+    earlier = {pin.partition(" ;")[0] for copy in place.glob("*.lock") for pin in _pins(copy)}
+    replaced = earlier - {pin.partition(" ;")[0] for pin in _pins(lock)}
+    return [name for name, version in _versions(place).items() if f"{name}=={version}" in replaced]
 
 
 def _has_installed(place: Path, lock: Path) -> bool:
@@ -120,7 +148,7 @@ def _link(source: str, target: str) -> None:
 
 
 def _wheels_of_pip() -> list[str]:
-    """Return the wheels of pip that come with this Python; pip can run from its wheel."""
+    """Return the wheels of pip that come with this Python."""
     bundled = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(os.__file__).with_name("ensurepip")
     return [*map(str, Path(bundled).rglob("pip-*.whl"))]
 
@@ -165,57 +193,77 @@ def _create(new: Path, lock: Path) -> None:
         _run(uv, "venv", "--quiet", "--python", base, str(new))
     else:
         _run(base, "-I", "-m", "venv", *(["--without-pip"] if wheels else []), str(new))
-    if uv or not wheels:
-        _add(new, "-r", str(lock))
-        return
-    # pip runs from its wheel, and on one core. A lock is complete, so its parts are independent.
-    wanted, count = [wheels[0], *_pins(lock)], min(os.cpu_count() or 1, _INSTALLERS_MAX)
-    alone = ("--no-deps", "--ignore-installed")
-    with ThreadPoolExecutor(count) as pool:
-        parts = [wanted[first::count] for first in range(min(count, len(wanted)))]
-        jobs = [pool.submit(_add, new, *alone, *part, at_once=True) for part in parts]
-        for job in (*jobs, pool.submit(_compile, new, *(new.parent / one for one in _PACKAGES))):
-            job.result()
+    # Users add their own libraries with pip. A lock is complete, so nothing has to be resolved.
+    _add(new, "--no-deps", *([] if uv else wheels[:1]), "-r", str(lock))
 
 
-def _add(new: Path, *wanted: str, at_once: bool = False) -> None:
-    """Install into the environment `new`, perhaps `at_once` with others, one of which installs pip.
+def _update(new: Path, lock: Path, libraries: Sequence[str]) -> None:
+    """Add `libraries` and what is new in `lock`, and keep all at their locked versions."""
+    versions = lock.with_name(_FOR_TESTS)
+    outdated = _outdated(new, versions)
+    pins = [pin for pin in _pins(versions) if pin.partition("==")[0] in outdated]
+    if libraries or pins or not _has_installed(new, lock):
+        _say(f"adding the packages of {lock.name} to .venv (once)")
+        _add(new, "-c", str(versions), *libraries, *pins, "-r", str(lock))
 
-    Installers replace files and never write into them.
-    """
+
+def _add(new: Path, *wanted: str) -> None:
+    """Install into the environment `new`. Installers replace files and never write into them."""
     python = str(new / "bin" / "python")
     _run(python, "-I", "-c", _IS_OURS, str(new))
     if uv := _uv():
         _run(uv, "pip", "install", "--quiet", "--python", python, *wanted)
         return
-    wheels = _wheels_of_pip()  # an environment that uv made has no pip, nor has a new one
-    has_pip = (new / "bin" / "pip").exists() and not at_once
-    pip = ["-m", "pip"] if has_pip or not wheels else [f"{wheels[0]}/pip"]
     options = ("--disable-pip-version-check", "--require-virtualenv", "--quiet")
-    _run(python, "-I", *pip, *options, "install", "--no-compile", *wanted)
+    arguments = (*options, "install", "--no-compile", *wanted)
+    wheels = _wheels_of_pip()  # an environment that uv made has no pip, nor has a new one
+    if (new / "bin" / "pip").exists() or not wheels:
+        _run(python, "-I", "-m", "pip", *arguments)
+        return
+    with tempfile.TemporaryDirectory(dir=new) as folder:
+        # Python compiles each module twice that it imports from an archive.
+        shutil.unpack_archive(wheels[0], folder, "zip")
+        shutil.rmtree(next(Path(folder).glob("*.dist-info")))  # or pip would count as installed
+        _run(python, "-I", f"{folder}/pip", *arguments)
 
 
 def _complete(new: Path, place: Path, lock: Path) -> None:
     """Connect the environment `new` with the checkout, and make it ready to work in `place`."""
-    python = str(new / "bin" / "python")
+    root, python = new.parent, str(new / "bin" / "python")
     packages = Path(_run(python, "-I", "-c", _FOLDER).strip())
-    # Relative, so that a checkout that is moved or copied takes its environment along.
-    _write(packages / "reprise.pth", f"{os.path.relpath(new.parent, packages)}\n")
-    about = packages / "reprise_checkout-0.dist-info"  # where pytest finds the plug-in
-    _write(about / "METADATA", "Metadata-Version: 2.1\nName: reprise-checkout\nVersion: 0\n")
-    _write(about / "entry_points.txt", "[pytest11]\nreprise_pytest = reprise_pytest\n")
-    for_users = lock.with_name("requirements.lock")
-    # Python compiles the rest on import. If it may not keep that, as in many container images,
-    # every seed and every disk of a search would do so again.
-    is_enough = lock == for_users and not os.environ.get("PYTHONDONTWRITEBYTECODE")
-    folders = [packages / name for name in _ALWAYS_IMPORTED] if is_enough else [packages]
-    _compile(new, *folders, *(new.parent / name for name in _PACKAGES))
+    _connect(packages, root)
+    _run(python, "-I", "-c", _USUAL_IMPORTS, check=False)
+    sources = [root / name for name in _PACKAGES]
+    before = place / packages.relative_to(new)
+    if lock.name == _FOR_TESTS:
+        sources.append(packages)
+    elif before.exists() and os.environ.get("PYTHONDONTWRITEBYTECODE"):
+        # As in many container images. Every seed of a search would compile a fetched library again.
+        sources += [path for path in packages.iterdir() if not (before / path.name).exists()]
+    _compile(new, *sources, *packages.glob("*.py"))
     for script in (new / "bin").iterdir():
         text = b"" if script.is_symlink() or script.is_dir() else script.read_bytes()
         if text.startswith((b"#!", b"# ")) and os.fsencode(new) in text:  # only new files do
             script.write_bytes(text.replace(os.fsencode(new), os.fsencode(place)))
-    for installed in {lock, for_users}:
+    for installed in {lock, root / _FOR_USERS}:
         _write(_stamp(new, installed), installed.read_bytes().decode())
+    _write(new / _VERSIONS, (root / _FOR_TESTS).read_bytes().decode())
+
+
+def _connect(packages: Path, root: Path) -> None:
+    """Let Python find the checkout and fetch what is missing, and pytest find the plug-in."""
+    # Relative, so that a checkout that is moved or copied takes its environment along.
+    checkout = os.path.relpath(root, packages)
+    present = {path.stem for path in packages.iterdir()}
+    missing = sorted(runpy.run_path(str(root / _OPTIONAL_LIBRARIES))["LIBRARIES"].keys() - present)
+    finder = _FINDER.format(missing=missing) if missing else ""
+    _write(packages / "reprise.pth", f"{checkout}\n{finder}")
+    link = packages / "reprise_libraries.py"  # a user's program may have its own package `cluster`
+    link.unlink(missing_ok=True)
+    link.symlink_to(f"{checkout}/{_OPTIONAL_LIBRARIES}")
+    about = packages / "reprise_checkout-0.dist-info"
+    _write(about / "METADATA", "Metadata-Version: 2.1\nName: reprise-checkout\nVersion: 0\n")
+    _write(about / "entry_points.txt", "[pytest11]\nreprise_pytest = reprise_pytest\n")
 
 
 def _compile(new: Path, *folders: Path) -> None:
@@ -234,11 +282,13 @@ def _write(path: Path, text: str) -> None:
 
 
 def _run(*command: str, check: bool = True) -> str:
-    """Run a program of the installation and return its output; its errors go to the user."""
+    """Run a program of the installation and return its output. Raises _Failed."""
     environment = {name: value for name, value in os.environ.items() if name not in _ELSEWHERE}
-    done = subprocess.run(command, env=environment, stdout=subprocess.PIPE, text=True, check=False)
+    done = subprocess.run(
+        command, env=environment, capture_output=True, errors="replace", check=False
+    )
     if check and done.returncode != 0:
-        raise _Failed
+        raise _Failed(done.stderr)
     return done.stdout
 
 
@@ -253,11 +303,19 @@ def _say(text: str) -> None:
     print(f"reprise: {text}", file=sys.stderr, flush=True)  # noqa: T201 - rich is not installed yet
 
 
+def _advice(errors: str) -> str:
+    """Return what to do about the `errors` of an installer; print them if only they can tell."""
+    if _OFFLINE.search(errors) and "certificate" not in errors.lower():
+        return "no index of packages can be reached: check the network, and start again"
+    sys.stderr.write(errors)
+    return "the reason stands above"
+
+
 def _main(root: Path, lock: Path, libraries: Sequence[str]) -> int:
     try:
         make(root, lock, libraries)
-    except _Failed:
-        _say(f"could not install {lock.name}; the reason stands above")
+    except _Failed as failure:
+        _say(f"could not install {lock.name}; {_advice(str(failure))}")
         return 254
     except OSError as error:
         _say(f"cannot make {root / '.venv'}: {error.strerror or error}")

@@ -18,7 +18,6 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
-from importlib.util import find_spec
 from itertools import zip_longest
 from multiprocessing import resource_tracker
 from pathlib import Path
@@ -27,6 +26,7 @@ from typing import Any, Final
 import click
 import msgspec
 
+from commands.campaign.extras import fetch_plotting
 from commands.campaign.nightly.project import Build, build, commit_of, inputs_of
 from commands.cli.exit_codes import Exit
 from commands.cli.options import (
@@ -317,7 +317,7 @@ def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progres
     from commands.campaign.nightly.webhook import post_summary
     from reports.night_page import write_pages
 
-    if find_spec("pandas") and find_spec("matplotlib"):
+    if fetch_plotting():
         from reports.results.nights import write_trends
 
         if write_trends(store, plan.name, night.path / "trends.png"):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from importlib.util import find_spec
 from pathlib import Path
 
 import click
@@ -18,6 +17,7 @@ def command(path: Path) -> int:
     Draw latency-raw.png, latency-quantiles.png and rate.png beside it. If PATH is a store, write an
     index of its runs.
     """
+    from commands.campaign.extras import fetch_plotting
     from harness.store import Store, open_run
     from reports.index_page import write_index
     from reports.loading import write_report
@@ -29,7 +29,7 @@ def command(path: Path) -> int:
         return 0
     run = open_run(path)
     write_report(run)
-    if find_spec("matplotlib") and find_spec("pandas"):
+    if fetch_plotting():
         from reports.results.plots import write_plots
         from reports.results.run_data import load
 

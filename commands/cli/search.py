@@ -14,6 +14,7 @@ import click
 import msgspec
 from click.core import ParameterSource
 
+from cluster.systems.optional_libraries import fetching_s
 from commands.cli.accepting import write_accepted
 from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import prepare_first_start, prepare_worlds
@@ -161,7 +162,7 @@ def command(
             stop_at_first=not keep_going,
             mode=mode,
             progress=lambda done, failed: count(done, f"{failed} not valid" if failed else ""),
-            memory=SearchState((), time.monotonic() - began_s, ignore),
+            memory=SearchState((), time.monotonic() - began_s - fetching_s(), ignore),
             scheduler=scheduler,
             say=bar.say,
         )

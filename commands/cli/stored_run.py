@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import click
 
+from commands.campaign.extras import require_encryption
 from commands.campaign.project.copies import ProgramCopy, choose_copy, listed
 from commands.campaign.repeating.interface import Conclusion, Job
 from commands.cli.debugger_wait import wait_for_user
@@ -21,6 +22,7 @@ from commands.cli.output import finish, print_finding, print_json, print_notice,
 from commands.cli.progress import progress
 from harness.errors import HarnessError, RunFailed, UserMistake
 from harness.run_result import Summary
+from harness.scenario import load_scenario
 from harness.store import RunFolder, open_run
 
 _EXITS: Final = {
@@ -34,9 +36,11 @@ _EXITS: Final = {
 def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> Job:
     """Return the job for `run`; `values` are the options for hosts, system and cause."""
     reach, copy = reach_from(values), choose_copy(run, values.get("system"))
+    known = known_in(run, copy)
+    require_encryption(load_scenario(run.read_scenario(), known).workload)
     return Job(
         run=run,
-        known=known_in(run, copy),
+        known=known,
         copy=copy,
         progress=partial(progress, quiet=quiet, unit="run"),
         prepare=partial(prepare_worlds, reach=reach),

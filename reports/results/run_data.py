@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from cluster.systems.missing_library import install_command
+from cluster.systems.optional_libraries import fetch
 from cluster.trace import Event
 from harness.checkers.checker import UNKNOWN, Valid
 from harness.errors import UserMistake
@@ -178,6 +179,7 @@ def needs_analysis() -> None:
     """Raise UserMistake if the extra ``analysis`` is not installed."""
     from importlib.util import find_spec  # noqa: PLC0415 - only needed here
 
+    fetch(["matplotlib", "pandas"], "the analysis of runs")
     missing = [name for name in ("pandas", "matplotlib") if find_spec(name) is None]
     if missing:
         raise UserMistake(

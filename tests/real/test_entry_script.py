@@ -27,7 +27,7 @@ SCRIPT = Path(__file__).parents[2] / "reprise"
 
 UV = f"""#!/bin/sh
 echo "$@" >>"$INSTALLER_LOG"
-[ -z "${{INSTALLER_FAILS-}}" ] || exit 7
+[ -z "${{INSTALLER_FAILS-}}" ] || {{ echo "$INSTALLER_FAILS" >&2; exit 7; }}
 [ "$1" != pip ] || sleep "${{INSTALLER_SLEEPS-0}}"
 if [ "$1" = venv ]; then
     for folder in "$@"; do :; done
@@ -57,6 +57,9 @@ class Checkout:
         (cli.parent / "__init__.py").touch()
         (cli / "__init__.py").touch()
         shutil.copy(SCRIPT.parent / "commands" / "cli" / "environment.py", cli)
+        systems = self.root / "cluster" / "systems"
+        systems.mkdir(parents=True)
+        shutil.copy(SCRIPT.parent / "cluster" / "systems" / "optional_libraries.py", systems)
         shutil.copy(SCRIPT, self.root / "reprise")
         for lock in ("requirements.lock", "requirements-dev.lock"):
             (self.root / lock).write_text(f"# {lock}\n{lock.removesuffix('.lock')}==1\n")
@@ -86,6 +89,17 @@ class Checkout:
         """Start the script and wait for it."""
         return subprocess.run(
             self.command(*arguments),
+            env=self.environment(**more),
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+
+    def python(self, *arguments: str, **more: str) -> subprocess.CompletedProcess[str]:
+        """Start the Python of the environment beside the checkout, and wait for it."""
+        return subprocess.run(
+            [self.root / ".venv/bin/python", *arguments],
+            cwd=self.root.parent,
             env=self.environment(**more),
             capture_output=True,
             text=True,
@@ -127,19 +141,6 @@ def test_first_start_installs_and_the_next_does_not(checkout: Checkout) -> None:
     assert second.stderr == ""
     assert [line.split()[0] for line in asked] == ["venv", "pip"]
     assert checkout.installed() == asked
-
-
-@pytest.mark.parametrize(("forbidden", "compiled"), [("", False), ("1", True)])
-def test_all_packages_are_compiled_where_python_may_not_keep_bytecode(
-    checkout: Checkout, forbidden: str, compiled: bool
-) -> None:
-    """Each process would compile them again. Elsewhere the first start saves that time."""
-    installs = f'[ "$1" != pip ] || : >"$("$5" -c "{PURELIB}")/library.py"\n'
-    checkout.program("uv", UV + installs)
-
-    assert checkout.run("run", PYTHONDONTWRITEBYTECODE=forbidden).returncode == 0
-    assert any(checkout.root.glob(".venv/lib/*/site-packages/library.py"))
-    assert any(checkout.root.glob(".venv/**/library.*.pyc")) == compiled
 
 
 def test_changed_lock_installs_again(checkout: Checkout) -> None:
@@ -184,12 +185,12 @@ def test_an_environment_is_added_to_and_its_copies_stay_as_they_are(checkout: Ch
     environment, copy = checkout.root / ".venv", checkout.root.parent / "copy"
     (environment / "library.py").write_text("of the user")
     shutil.copytree(environment, copy, symlinks=True, copy_function=os.link)
-    before = {path: path.stat().st_mtime_ns for path in copy.rglob("*")}
+    before = {path: path.lstat().st_mtime_ns for path in copy.rglob("*")}
 
     assert checkout.run("fetch").returncode == 0
     assert [line.split()[0] for line in checkout.installed()] == ["venv", "pip", "pip"]
     assert (environment / "library.py").read_text() == "of the user"
-    assert {path: path.stat().st_mtime_ns for path in copy.rglob("*")} == before
+    assert {path: path.lstat().st_mtime_ns for path in copy.rglob("*")} == before
 
 
 def test_a_fuller_environment_needs_no_installer(checkout: Checkout) -> None:
@@ -246,38 +247,99 @@ def test_a_mirror_that_only_pip_knows_is_used(
     assert len(checkout.installed()) == (2 if made_by_uv else 0)
 
 
-NEEDS_NUMBA = """
-import sys
-from commands.campaign.extras import require
-from harness.errors import UserMistake
-try:
-    require("numba", "speed", "this")
-except UserMistake as lacking:
-    sys.exit(str(lacking))
-import numba
-"""
-INSTALLS_NUMBA = """case "$*" in *" numba "*)
-    for packages in "${5%/bin/python}"/lib/*/site-packages; do : >"$packages/numba.py"; done
+INSTALLS_FLASK = f"""case "$*" in *" flask "*)
+    cd "${{5%/bin/python}}"/lib/*/site-packages
+    {shutil.which("mkdir")} flask flask-1.dist-info
+    echo "print('loaded')" >flask/__init__.py
+    : >flask/__main__.py
 esac
 """
-FETCHING = ("commands/campaign/extras", "cluster/command_name", "cluster/systems/missing_library")
+FETCHING = "reprise: fetching flask for this program (once)\n"
 
 
-def test_a_library_is_fetched_when_it_is_first_needed(checkout: Checkout) -> None:
-    """One line says so; without a network, another says what to do."""
+@pytest.fixture
+def light(checkout: Checkout) -> Checkout:
+    """A checkout after its first start, whose installer has flask."""
+    (checkout.root / "requirements-dev.lock").write_text("flask==1\nhttpx==1\n")
+    checkout.program("uv", UV + INSTALLS_FLASK)
     checkout.run()
-    for module in (*FETCHING, "harness/errors"):
-        (checkout.root / module).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(SCRIPT.parent / f"{module}.py", checkout.root / f"{module}.py")
-    (checkout.root / "commands" / "cli" / "__main__.py").write_text(NEEDS_NUMBA)
-    checkout.program("uv", UV + INSTALLS_NUMBA)
-    fetching = "reprise: fetching numba for this (once)\n"
+    return checkout
 
-    offline, first, second = checkout.run(INSTALLER_FAILS="yes"), checkout.run(), checkout.run()
 
-    assert offline.stderr.startswith(f"{fetching}this needs numba, which could not be fetched;")
-    assert offline.stderr.endswith("reprise' fetch\n")
-    assert [(one.returncode, one.stderr) for one in (first, second)] == [(0, fetching), (0, "")]
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("-c", "import flask"),
+        ("-c", "import importlib; importlib.import_module('flask')"),
+        ("-m", "flask", "run"),
+    ],
+)
+def test_a_library_is_fetched_at_its_first_import(light: Checkout, words: tuple[str, ...]) -> None:
+    """It gets its locked version, and a folder of its name is not taken for it."""
+    (light.root.parent / "flask").mkdir()
+
+    first, second = light.python(*words), light.python(*words)
+
+    assert (first.stdout, first.stderr) == ("loaded\n", FETCHING)
+    assert (second.stdout, second.stderr) == ("loaded\n", "")
+    assert f"-c {light.root}/requirements-dev.lock flask -r" in light.installed()[-1]
+
+
+def test_an_optional_import_of_a_library_fetches_nothing(light: Checkout) -> None:
+    """Nor does the question whether a library is there."""
+    (packages,) = light.root.glob(".venv/lib/*/site-packages")
+    (packages / "library.py").write_text("try: import flask\nexcept ImportError: print('without')")
+
+    run = light.python("-c", "import library, importlib.util as u; print(u.find_spec('flask'))")
+
+    assert (run.stdout, run.stderr) == ("without\nNone\n", "")
+
+
+def test_an_import_without_a_network_says_what_to_do(light: Checkout) -> None:
+    """A process waits for the installer only once."""
+    twice = "try: import flask\nexcept ImportError: import flask"
+
+    errors = light.python("-c", twice, INSTALLER_FAILS="yes").stderr
+
+    assert errors.count(FETCHING) == 1
+    assert errors.endswith(f"be fetched; with a network, run: '{light.root}/reprise' fetch\n")
+
+
+def test_python_loads_no_file_of_ours_at_its_start(light: Checkout) -> None:
+    """Each would change the stored runs of simulated nodes."""
+    modules = light.python("-c", "import sys; print(*sys.modules)").stdout
+
+    assert "builtins" in modules
+    assert "reprise" not in modules
+
+
+@pytest.mark.parametrize(("forbidden", "compiled"), [("", False), ("1", True)])
+def test_a_fetched_library_is_compiled_where_python_may_not_keep_bytecode(
+    light: Checkout, forbidden: str, compiled: bool
+) -> None:
+    """Each process would compile it again. Elsewhere only what is imported is compiled."""
+    assert light.python("-c", "import flask", PYTHONDONTWRITEBYTECODE=forbidden).returncode == 0
+    assert any(light.root.glob(".venv/**/flask/*/__main__.*.pyc")) == compiled
+
+
+def test_a_fetched_library_follows_the_lock(light: Checkout) -> None:
+    """One that was never fetched stays away."""
+    light.python("-c", "import flask")
+    (light.root / "requirements-dev.lock").write_text("flask==2\nhttpx==2\n")
+
+    assert light.run().returncode == 0
+    assert "requirements-dev.lock flask==2 -r" in light.installed()[-1]
+
+
+def test_a_first_start_without_a_network_says_so_in_one_line(checkout: Checkout) -> None:
+    """The real pip finds no index."""
+    (checkout.programs / "uv").unlink()
+
+    run = checkout.run(PIP_NO_INDEX="1")
+
+    _, refusal = run.stderr.splitlines()
+    assert run.returncode == 254
+    assert refusal.endswith("check the network, and start again")
 
 
 def test_link_from_elsewhere_finds_its_checkout(checkout: Checkout, tmp_path: Path) -> None:
@@ -402,7 +464,7 @@ def test_failed_installation_is_reported_and_tried_again(checkout: Checkout) -> 
 
     assert failed.returncode == 254
     assert failed.stderr.endswith(
-        "reprise: could not install requirements.lock; the reason stands above\n"
+        "yes\nreprise: could not install requirements.lock; the reason stands above\n"
     )
     assert list(checkout.root.glob(".venv*")) == []
     assert checkout.run().returncode == 0

@@ -27,12 +27,14 @@ from cluster.systems.compose.settings import python_client
 from cluster.systems.dependency import Dependency
 from cluster.systems.described import Description, described
 from cluster.systems.missing_library import with_remedy
+from cluster.systems.named_libraries import fetch_for_commands
 from cluster.systems.option_paths import with_folder
+from cluster.systems.optional_libraries import fetch
 from cluster.systems.services import named_groups, services_of
 from cluster.systems.system import System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.command_files import with_test_commands
-from commands.campaign.extras import require_client
+from commands.campaign.extras import fetch_for_scenario, require_client
 from harness.errors import UserMistake, allowed_names
 from harness.scenario import NEWEST_RULES, REFERENCE, STACK_RULES, WORKLOAD_RULES, Scenario
 from harness.text_files import read_bytes
@@ -140,16 +142,29 @@ def _found(name: str, *, as_stack: bool) -> type[System]:
     return _checked(found, name)
 
 
-def with_options(kind: type[System], given: Mapping[str, Any]) -> System:
-    """Return the system with these options. Raises UserMistake for an unknown one or a
-    wrong value.
+def fetch_for_repeats(scenario: Scenario) -> None:
+    """Fetch what a stored `scenario` needs, while there is a network: without root, its repeats in
+    the world ``local`` run in a namespace. Raises UserMistake.
     """
+    fetch_for_scenario(scenario)
+    if scenario.world == "local" and scenario.system != REFERENCE:
+        _require_clients(load_system_of(scenario))
+
+
+def _require_clients(kind: type[System]) -> None:
     require_client(kind, name_of(kind))
     for service in services_of(kind).values():
         if issubclass(service, Dependency):  # its ready check needs the client
             require_client(service.shipped, name_of(service.shipped))
         else:
             require_client(service, name_of(kind))
+
+
+def with_options(kind: type[System], given: Mapping[str, Any]) -> System:
+    """Return the system with these options. Raises UserMistake for an unknown one or a
+    wrong value.
+    """
+    _require_clients(kind)
     checked = {name: _option(kind, name, value) for name, value in given.items()}
     for name, declared in kind.options.items():
         if isinstance(declared, type) and not given.get(name):
@@ -224,10 +239,12 @@ def _in_file(path: Path, *, as_stack: bool) -> type[System]:
         return _checked(_in_module(load_module(path), str(path)), str(path))
     if b"[system]" not in content and (suffix in _YAML or _COMPOSE.search(content)):
         return _in_compose_file(path, as_stack=as_stack)
+    fetch_for_commands(content.decode(errors="replace"), path.absolute().parent, path.name)
     return _in_toml(path, only_client=not as_stack)
 
 
 def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool) -> type[System]:
+    fetch(["dns", "yaml"], "a compose file")
     try:
         deployment = with_test_commands(load_deployment(path.absolute(), as_up=as_stack))
         files = {python_client(one.settings) for one in deployment.containers.values()} - {""}

@@ -10,7 +10,7 @@ import msgspec
 
 from cluster.worlds.host.power_disk.power_disk import require_mount
 from cluster.worlds.tape import Tape
-from commands.campaign.extras import require
+from commands.campaign.extras import fetch_for_scenario
 from commands.campaign.run.options import check_options
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.world_abilities import CAPABILITIES, ON_THIS_MACHINE, supported_faults
@@ -43,8 +43,7 @@ def check_requirements(scenario: Scenario) -> None:
         )
     check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
     check_listed_values(scenario.workload, scenario.options)
-    if WORKLOADS[scenario.workload].encryption:
-        require("cryptography", "encryption", f"the workload {scenario.workload}")
+    fetch_for_scenario(scenario)
     plan = make_plan(scenario, Tape(scenario.seed))
     # Simulated disks need nothing; remote hosts are checked when they are reached.
     if scenario.options.get("disk") == "mounted" and scenario.world in ON_THIS_MACHINE:

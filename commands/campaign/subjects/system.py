@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from cluster.systems.placeholders import NAMES
 from cluster.worlds.ssh.addresses import SshAccess
+from commands.campaign.extras import fetch_for_scenario
 from commands.campaign.project.systems import absolute_paths, load_system, load_system_of
 from commands.campaign.repeating.system import SystemRepeating
 from commands.campaign.run.outcome import Finished
@@ -78,6 +79,7 @@ class SystemUnderTest(Subject):
     def check(self, scenario: Scenario) -> None:
         check_folder_name("scenario's name", self.run_name(scenario))
         check_system(scenario)
+        fetch_for_scenario(scenario)
 
     def needs_namespaces(self, world: str) -> bool:
         return world == "local"

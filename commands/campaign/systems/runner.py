@@ -24,6 +24,7 @@ import msgspec
 
 from cluster.systems.compose.deployment import Deployment, containers_of
 from cluster.systems.compose.loading import use_only
+from cluster.systems.optional_libraries import forbid_fetching
 from cluster.systems.services import all_nodes
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import SUPERVISOR, SimulatedHosts
@@ -120,6 +121,7 @@ def _observe(task: Task) -> Observed:
 
 
 if __name__ == "__main__":
+    forbid_fetching()  # a simulated run must not depend on which libraries are missing
     for module in sys.argv[1:]:
         import_module(module)
     installed_in(*sys.path)

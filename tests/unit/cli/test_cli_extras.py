@@ -66,6 +66,15 @@ def test_without_pyarrow_export_writes_csv_unless_parquet_is_asked_for(bare, cap
     assert Path("store/latest/frames/operations.csv").exists()
 
 
+@pytest.mark.slow
+def test_a_stored_run_with_data_keys_is_not_replayed_without_the_cipher(bare, capsys) -> None:
+    """Its nodes would fail, and the run would be called invalid."""
+    Path("scenario.toml").write_text('workload = "lifecycle"\n')
+
+    assert main(["replay", "."]) == 254
+    assert capsys.readouterr().err.endswith(" 'reprise-harness[encryption]'\n")
+
+
 def test_numba_is_asked_for_once_and_only_when_compiling_pays(bare, monkeypatch, capsys) -> None:
     """If it cannot be had, the check goes on."""
 
