@@ -5,16 +5,16 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-import sys
 from collections.abc import Mapping
 from contextlib import closing
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
 from cluster.command_name import CALLED
 from cluster.systems.catalogue import SHIPPED
 from cluster.systems.missing_library import install_command
+from cluster.systems.named_libraries import CLIENTS
+from cluster.systems.optional_libraries import can_fetch, is_installed
 from cluster.worlds.docker.base import OFFICIAL
 from cluster.worlds.docker.daemon import connect, daemon_socket, require_daemon_here, require_host
 from cluster.worlds.docker.image import present_image
@@ -24,21 +24,16 @@ from cluster.worlds.host.power_disk.power_disk import PowerDisk, require_mount
 from cluster.worlds.isolated.unprivileged import try_isolation
 from cluster.worlds.ssh.agent_pool import examine
 from cluster.worlds.system.programs import which
-from commands.campaign.extras import CLIENTS, require
+from commands.campaign.extras import require
 from commands.campaign.run.places import reach_from_environment
 
 
-def can_fetch() -> bool:
-    """Return whether `require` would fetch a library, as it does in a checkout."""
-    return Path(sys.prefix).resolve() == (Path(__file__).parents[3] / ".venv").resolve()
-
-
 def _is_fetched_later(library: str) -> bool:
-    return find_spec(library) is None and can_fetch()
+    return not is_installed(library) and can_fetch()
 
 
 def _is_missing(library: str) -> bool:
-    return find_spec(library) is None and not can_fetch()
+    return not is_installed(library) and not can_fetch()
 
 
 def docker(_folder: Path) -> str:

@@ -87,7 +87,7 @@ def test_broken_world_is_an_error(probes, capsys, world: str) -> None:
 @pytest.mark.parametrize("is_checkout", [True, False])
 def test_a_library_that_would_be_fetched_is_not_missing(monkeypatch, is_checkout: bool) -> None:
     """An installed package names the extra instead."""
-    monkeypatch.setattr(parts, "find_spec", lambda _library: None)
+    monkeypatch.setattr(parts, "is_installed", lambda _library: False)
     monkeypatch.setattr(parts, "can_fetch", lambda: is_checkout)
     monkeypatch.delenv("REPRISE_HOSTS", raising=False)
 
