@@ -146,14 +146,16 @@ def test_doctor_says_that_it_works(installation: Installation) -> None:
     """The other tests show that this is true."""
     findings = json.loads(installation.reprise("doctor --json"))
 
-    for name in ("sim", "local", "mounted disks", "isolated hosts", "simulator"):
+    for name in ("main job", "mounted disks", "isolated hosts", "simulator", "library"):
         assert findings[name]["state"] == "works", findings[name]
 
 
 def test_the_main_job_holds(installation: Installation) -> None:
     """Each guarantee was put to the test, in simulation and on real processes."""
-    parts = json.loads(installation.reprise("run --json --quiet"))["comparison"]
+    results = json.loads(installation.reprise("run --json --quiet"))
+    parts = results["comparison"]
 
+    assert results["runs"][1]["facts"]["acked_synced_by_ledger"] > 0, "no disk was mounted"
     assert {part["world"]: part["verdict"] for part in parts} == {"sim": "valid", "local": "valid"}
     for part in parts:
         for fact in ("replayed_noops", "rollbacks_halted", "acked_sync_writes", "power_losses"):

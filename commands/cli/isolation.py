@@ -34,6 +34,17 @@ def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None
         prepare(scenario, print_notice, reach)
 
 
+def seek_mounted_disks(scenarios: Sequence[Scenario]) -> None:
+    """Start this command again in a user namespace, if only there the main job can mount disks."""
+    from cluster.worlds.isolated.unprivileged import mounts_only_in_namespace
+    from commands.campaign.run.guarantees import prefers_mounted_disks
+
+    # From a user namespace, neither containers nor other hosts can be reached.
+    stays_here = {scenario.world for scenario in scenarios} <= {"sim", "local"}
+    if stays_here and any(map(prefers_mounted_disks, scenarios)) and mounts_only_in_namespace():
+        ensure_isolation()
+
+
 def prepare_first_start(scheduler: str, scenario: Scenario) -> None:
     """`prepare_worlds` for the start that tells a search which workloads a client supports."""
     from commands.campaign.search.dask_pool import LOCAL

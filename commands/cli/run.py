@@ -14,7 +14,7 @@ from click.core import ParameterSource
 from commands.campaign.run.stages import Stage, listening
 from commands.cli.accepting import write_accepted
 from commands.cli.exit_codes import Exit, exit_for
-from commands.cli.isolation import prepare_worlds
+from commands.cli.isolation import prepare_worlds, seek_mounted_disks
 from commands.cli.options import (
     Request,
     accept_options,
@@ -89,6 +89,7 @@ def _run(request: Request) -> int:
         else:
             worlds += ("local",)
     scenarios = scenarios_from(request, workload=workload, worlds=worlds)
+    seek_mounted_disks(scenarios)
     prepare_worlds(*scenarios, reach=request.reach)
     summaries = _in_each_world(scenarios, request)
     if request.accept and request.accept_all:

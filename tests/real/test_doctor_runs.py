@@ -106,4 +106,4 @@ def test_disks_work_where_only_a_user_namespace_may_mount_them(tmp_path: Path) -
 
     detail = subprocess.check_output(command, cwd=ROOT, text=True)
 
-    assert detail.startswith("for your own programs, but not for the reference cluster")
+    assert detail.startswith("for your own programs and the main job, but not with")

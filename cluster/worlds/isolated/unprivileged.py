@@ -11,12 +11,13 @@ import os
 import subprocess
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
-from cluster.worlds.errors import WorldUnavailable
-from cluster.worlds.host.power_disk.power_disk import require_fuse
+from cluster.worlds.errors import WorldFailed, WorldUnavailable
+from cluster.worlds.host.power_disk.power_disk import require_fuse, require_mount
 from cluster.worlds.host.programs import missing_programs, module_path
-from cluster.worlds.platforms import require_linux, why_no_namespaces
+from cluster.worlds.platforms import linux_obstacle, require_linux, why_no_namespaces
 
 _ENTER = ("unshare", "--user", "--map-root-user", "--net", "--mount")
 _WITH_LOOPBACK = ("sh", "-c", '(PATH=$PATH:/usr/sbin:/sbin; ip link set lo up) && exec "$@"', "sh")
@@ -73,6 +74,21 @@ def try_isolation() -> None:
     )
     if tried.returncode != 0:
         raise WorldUnavailable("the disks of nodes cannot be mounted with FUSE")
+
+
+def mounts_only_in_namespace() -> bool:
+    """Return whether this user can mount disks in a user namespace, but not outside of one. That
+    is so where ``fusermount3`` is not setuid.
+    """
+    if os.geteuid() == 0 or linux_obstacle():
+        return False
+    with suppress(WorldFailed):
+        require_mount()
+        return False
+    with suppress(WorldFailed):
+        try_isolation()
+        return True
+    return False
 
 
 def exists_here(user: int) -> bool:

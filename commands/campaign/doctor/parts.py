@@ -118,7 +118,7 @@ def mounted_disks(folder: Path) -> str:
         linux.stand_for(0, 0)
         linux.call("unshare", linux.NEW_MOUNTS)
         _cut_power(folder)
-        return f"for your own programs, but not for the reference cluster: {missing}"
+        return f"for your own programs and the main job, but not with -o disk=mounted: {missing}"
     _cut_power(folder)
     return "FUSE: disks of real nodes can lose their power"
 

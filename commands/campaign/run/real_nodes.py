@@ -9,15 +9,14 @@ from functools import partial
 from typing import Any
 
 from cluster.entry_writes import writes_in
-from cluster.worlds.errors import WorldFailed
 from cluster.worlds.process.log_watch import LogWatch
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished, final_state, judge_run
 from commands.campaign.run.places import make_world
 from commands.campaign.run.plan import make_plan
+from commands.campaign.run.world_errors import world_errors
 from harness.checkers.raft.invariants import RaftChecker
-from harness.errors import RunFailed
 from harness.generator import SECOND_NS
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
@@ -56,11 +55,9 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
 
     with folder.open_history() as file, LogWatch(folder.path, plan.test.nodes) as logs:
         journal = Journal(file, time.monotonic_ns)
-        try:
+        with world_errors():
             world = make_world(plan, folder.path, reach)
             world.run(main())
-        except WorldFailed as failure:
-            raise RunFailed(str(failure)) from failure
     logs.store(world.start_ns)
     journal.facts |= world.facts()
     return judge_run(
