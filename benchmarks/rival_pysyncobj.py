@@ -9,7 +9,7 @@ is of another promise.
 from __future__ import annotations
 
 import asyncio
-import importlib.util
+import importlib
 import json
 import sys
 import time
@@ -35,11 +35,11 @@ class PySyncObj:
     @staticmethod
     def missing() -> str:
         """Why there is nothing to compare with; ``""``: there is."""
-        return (
-            ""
-            if importlib.util.find_spec("pysyncobj")
-            else "PySyncObj is not installed (pip install pysyncobj)"
-        )
+        try:
+            importlib.import_module("pysyncobj")  # a checkout fetches it
+        except ImportError:
+            return "PySyncObj is not installed (pip install pysyncobj)"
+        return ""
 
     async def up(self) -> None:
         """Start three nodes."""

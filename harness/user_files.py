@@ -10,7 +10,6 @@ from traceback import walk_tb
 from types import ModuleType
 
 from cluster.systems.missing_library import with_remedy
-from cluster.systems.named_libraries import fetch_for_file
 from harness.errors import UserMistake
 from harness.user_imports import UserSource, allow_imports_from, hidden_module, source_of
 
@@ -34,9 +33,6 @@ def load_module(path: Path) -> ModuleType:
     allow_imports_from(source.folder)
     try:
         code = source.get_code(name)
-        fetch_for_file(file)
-    except ImportError as error:
-        raise UserMistake(str(error)) from None
     except OSError as error:
         raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
     except SyntaxError as error:

@@ -7,15 +7,14 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
-
-from cluster.command_name import CALLED
-from cluster.systems.optional_libraries import can_fetch
+from pathlib import Path
 
 
 def install_command(requirement: str) -> str:
     """Return the command that installs `requirement` where Reprise is installed."""
-    if requirement.startswith("reprise-harness[") and can_fetch():
-        return f"{CALLED} fetch"
+    is_checkout = Path(sys.prefix, "made-from-requirements.lock").exists()
+    if is_checkout and requirement.startswith("reprise-harness["):
+        return shlex.join([str(Path(sys.prefix).with_name("reprise")), "fetch"])
     pip = [sys.executable, "-m", "pip", "install"]
     if find_spec("pip") is None:  # uv makes environments without it
         pip = ["uv", "pip", "install", "--python", sys.executable]

@@ -52,7 +52,7 @@ _SCRIPT_BYTES_MAX = 1 << 18
 def fetch_for_file(file: Path) -> None:
     """Fetch what a Python file of the user names. Raises ImportError."""
     if _lacks_libraries():
-        fetch(named_libraries(_text_of(file), file.parent), file.name)
+        fetch(named_libraries(_text_of(file), file.resolve().parent), file.name)
 
 
 def fetch_for_commands(commands: str, folder: Path, purpose: str) -> None:

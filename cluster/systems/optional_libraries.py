@@ -146,9 +146,15 @@ def before_import(library: str) -> None:
     file = _importing_file(inspect.currentframe())
     if is_program:
         fetch([library], "this program")
-    elif file and not file.startswith(_OF_PYTHON) and "/site-packages/" not in file:
+    elif file and not _is_of_a_library(file):
         is_reprise = "REPRISE_CALLED_AS" in os.environ
         fetch([library], "this command" if is_reprise else "this program")
+
+
+def _is_of_a_library(file: str) -> bool:
+    """Return whether `file` came with Python or from an installer, also with ``--target``."""
+    folders = [Path(folder) for folder in sys.path if folder and file.startswith(f"{folder}/")]
+    return file.startswith(_OF_PYTHON) or any(any(folder.glob("*.dist-info")) for folder in folders)
 
 
 def _importing_file(frame: FrameType | None) -> str:

@@ -4,12 +4,15 @@ before the work begins, and a package names the extra that has them.
 
 import importlib.util
 import sys
+from pathlib import Path
+from types import ModuleType
 
 from cluster.systems.missing_library import install_command
-from cluster.systems.named_libraries import CLIENTS
+from cluster.systems.named_libraries import CLIENTS, fetch_for_file
 from cluster.systems.optional_libraries import fetch, is_installed
 from harness.errors import UserMistake
 from harness.scenario import Scenario, workloads_in
+from harness.user_files import load_module
 from workloads.catalogue import WORKLOADS
 
 _OF_WORLDS = {"docker": ["docker"], "ssh": ["paramiko", "tenacity"]}
@@ -32,6 +35,15 @@ def require_client(kind: type, name: str) -> None:
     protocol = getattr(getattr(kind, "description", None), "protocol", "")
     for module in sorted(CLIENTS.keys() & {*modules, protocol}):
         require(CLIENTS[module], "systems", f"the system {name}")
+
+
+def load_with_libraries(file: Path) -> ModuleType:
+    """Fetch the libraries that a Python file of the user names, and load it. Raises UserMistake."""
+    try:
+        fetch_for_file(file)
+    except ImportError as lacking:
+        raise UserMistake(str(lacking)) from None
+    return load_module(file)
 
 
 def require_encryption(workload: str) -> None:

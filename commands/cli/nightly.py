@@ -317,7 +317,7 @@ def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progres
     from commands.campaign.nightly.webhook import post_summary
     from reports.night_page import write_pages
 
-    if fetch_plotting():
+    if len(nights_of(store, plan.name)) > 1 and fetch_plotting():
         from reports.results.nights import write_trends
 
         if write_trends(store, plan.name, night.path / "trends.png"):

@@ -34,12 +34,12 @@ from cluster.systems.services import named_groups, services_of
 from cluster.systems.system import System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.command_files import with_test_commands
-from commands.campaign.extras import fetch_for_scenario, require_client
+from commands.campaign.extras import fetch_for_scenario, load_with_libraries, require_client
 from harness.errors import UserMistake, allowed_names
 from harness.scenario import NEWEST_RULES, REFERENCE, STACK_RULES, WORKLOAD_RULES, Scenario
 from harness.text_files import read_bytes
 from harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
-from harness.user_files import load_module, missing_file, words_of
+from harness.user_files import missing_file, words_of
 
 _KEY_MAX = 60
 _MESSAGE_MAX = 300
@@ -236,7 +236,7 @@ def _in_file(path: Path, *, as_stack: bool) -> type[System]:
     if suffix == ".py" or (
         suffix != ".toml" and _PYTHON.search(content) and b"[system]" not in content
     ):
-        return _checked(_in_module(load_module(path), str(path)), str(path))
+        return _checked(_in_module(load_with_libraries(path), str(path)), str(path))
     if b"[system]" not in content and (suffix in _YAML or _COMPOSE.search(content)):
         return _in_compose_file(path, as_stack=as_stack)
     fetch_for_commands(content.decode(errors="replace"), path.absolute().parent, path.name)
@@ -257,7 +257,7 @@ def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool)
 
 
 def _client_in(file: Path) -> type:
-    client = getattr(load_module(file), "Client", None)
+    client = getattr(load_with_libraries(file), "Client", None)
     if not inspect.isclass(client):
         raise UserMistake(f"{file} needs a class Client, which is called with a node")
     return client
