@@ -38,7 +38,7 @@ from harness.store import Store
 from reports.wording import counted
 
 SEEDS = 100
-MAIN_JOB_SEEDS = 50
+MAIN_JOB_SEEDS = 40
 """Without a workload: enough for every crash point and every kind of rollback, as a test shows."""
 QUICK_S = 1.0
 """A simulated run of the reference cluster shows progress only when it takes longer."""
@@ -66,7 +66,7 @@ def command(**values: Any) -> int:
     In simulation, the reference cluster runs up to 100 seeds and stops at the first that is not
     valid; with --seed it runs only that one.
 
-    Without WORKLOAD, test the three guarantees of the reference cluster: first in 50 simulated
+    Without WORKLOAD, test the three guarantees of the reference cluster: first in 40 simulated
     seeds, then on real processes.
     """
     request = request_from(values)

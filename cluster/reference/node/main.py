@@ -176,4 +176,5 @@ def _write_line(text: str) -> None:
 
 
 if __name__ == "__main__":
+    gc.freeze()  # or a node that halts at its start would look through all modules at its exit
     sys.exit(main())
