@@ -34,11 +34,11 @@ import ssh_lab
 from cluster.reference.client import NodeConnection
 from cluster.reference.node.config import NodeConfig
 from cluster.requests import Request
-from cluster.worlds.docker.daemon import connect
-from cluster.worlds.docker.image import node_image
-from cluster.worlds.docker.world import DockerOptions, DockerWorld
-from cluster.worlds.host.links import Matrix, render, render_removal
-from cluster.worlds.ssh.world import SshOptions, SshWorld
+from cluster.worlds.hosts.docker.daemon import connect
+from cluster.worlds.network.links import Matrix, render, render_removal
+from cluster.worlds.reference.docker.image import node_image
+from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
+from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 
 NODES = tuple(f"n{number}" for number in range(1, 6))
 LINKS = [(source, target) for source in NODES for target in NODES if source != target]

@@ -24,8 +24,8 @@ from typing import Any
 from cluster.reference.encryption.identity import full_node_id
 from cluster.reference.node.config import NodeConfig
 from cluster.requests import Request
-from cluster.worlds.host.power_disk.power_disk import PowerDisk
-from cluster.worlds.local.world import LocalOptions, LocalWorld
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
+from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 
 SECOND_NS = 1_000_000_000
 ATTEMPTS = 500

@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from cluster.worlds.local.ports import HOST, HeldPorts
+from cluster.worlds.reference.local.ports import HOST, HeldPorts
 
 __all__ = ["PySyncObj"]
 

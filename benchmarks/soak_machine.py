@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.worlds.local.cleanup import runtime_directory
+from cluster.worlds.linux.cleanup import runtime_directory
 
 SETTLE_S = 20.0
 """How long what a run made may take to be gone."""

@@ -28,7 +28,7 @@ from rival_pysyncobj import PySyncObj
 from cluster.reference.client import NodeConnection
 from cluster.reference.node.config import NodeConfig
 from cluster.requests import Request
-from cluster.worlds.local.world import LocalOptions, LocalWorld
+from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 
 IN_FLIGHT = (1, 32)
 VALUE = "x" * 100

@@ -1,8 +1,8 @@
 """Records of a disk's ledger: every change, sync and mark, in order. Data only.
 
 Two disks keep a ledger: `cluster.reference.storage.ledger.RecordingDisk`, around any disk within
-one process, and the mounted disk (`cluster.worlds.host.power_disk`), for any program. Checkers read
-them (`harness.checkers.durability.expected_image`).
+one process, and the mounted disk (`cluster.worlds.disks.mounted`), for any program. Checkers read
+them (`harness.checkers.reference.durability.expected_image`).
 """
 
 import msgspec

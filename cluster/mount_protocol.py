@@ -1,4 +1,4 @@
-"""What a program can say to the mounted disk (`cluster.worlds.host.power_disk`), and ask it.
+"""What a program can say to the mounted disk (`cluster.worlds.disks.mounted`), and ask it.
 
 Extended attributes mark a crash point and cut the power; a hidden file lists un-synced data.
 """

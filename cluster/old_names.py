@@ -28,7 +28,7 @@ def moved_from(module: str) -> Callable[[str], Any]:
     """Return a ``__getattr__`` for `module` that finds the names which it had before they moved."""
 
     def find(name: str) -> Any:
-        if f"{module}.{name}" in MODULES:
+        if f"{module}.{name}" in MODULES or f"{module}.{name}" in PACKAGES:
             return importlib.import_module(f"{module}.{name}")
         if name.startswith("__"):  # every `from module import ...` asks for `__path__`
             raise AttributeError(f"module {module!r} has no attribute {name!r}")
@@ -85,10 +85,10 @@ def _accept_old_arguments(owner: ModuleType | type, module: str) -> None:
 @functools.cache
 def _after_move(module: str) -> str:
     """Return the name of `module` after the move of its package; the same if that stayed."""
-    for old, new in PACKAGES.items():
-        if f"{module}.".startswith(f"{old}."):
-            return new + module.removeprefix(old)
-    return module
+    if module in PACKAGES:
+        return PACKAGES[module]
+    package, _, name = module.rpartition(".")
+    return f"{_after_move(package)}.{name}" if package else module
 
 
 def _warn(old: str, new: str) -> None:

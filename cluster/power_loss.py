@@ -13,6 +13,9 @@ from typing import TypeVar
 
 SECTOR_BYTES = 512
 
+UNDO_DIRECTORY = ".undo"
+"""Where a plain folder keeps what a power loss brings back."""
+
 Below = Callable[[int], int]
 
 Undo = tuple[int, int, int, bytes | bytearray]

@@ -23,7 +23,7 @@ from typing import Any, BinaryIO, Literal
 import msgspec
 
 from cluster.trace import Event
-from cluster.worlds.host.sparse_files import dig_holes
+from cluster.worlds.linux.sparse_files import dig_holes
 from cluster.worlds.log_cutting import cut_logs
 from harness.errors import UserMistake
 from harness.history.journal import History, load_history

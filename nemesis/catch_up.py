@@ -5,7 +5,7 @@ After a fault is undone the cluster still needs time, for an election or to send
 running member has applied it; at once if no quorum runs, because waiting is then useless; and
 after `LIMIT_NS` in any case. A log may go on to grow, for example by leases; then it is enough if
 everybody has what it held at the last look. It changes nothing in the cluster. Whether a node may
-stay behind is checked by `harness.checkers.raft.liveness`.
+stay behind is checked by `harness.checkers.reference.raft.liveness`.
 """
 
 from typing import ClassVar

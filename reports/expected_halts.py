@@ -10,7 +10,11 @@ from typing import Any, Final
 import msgspec
 
 from cluster.trace import Event, Halted
-from harness.checkers.registry.reference_model import HALT_KINDS, Expectation, reference_registries
+from harness.checkers.reference.registry.reference_model import (
+    HALT_KINDS,
+    Expectation,
+    reference_registries,
+)
 from harness.run_result import RunResult
 from reports.wording import counted
 

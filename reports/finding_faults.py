@@ -9,7 +9,7 @@ from typing import Final
 
 from cluster.node_names import service_of
 from cluster.trace import Event, Fault, RoleChanged, Stopped, WorkLost
-from harness.checkers.raft.trace_views import once_per_trace
+from harness.checkers.trace_views import once_per_trace
 from reports.fault_spans import PairedFault, paired_faults
 from reports.finding_operations import Named
 from reports.wording import duration_phrase, event_phrase, fault_phrase

@@ -8,9 +8,9 @@ from typing import Final
 
 from cluster.reference.machine.kv_requests import KvRequest
 from cluster.trace import Applied, Event, ReadAnswered, Stopped, WorkLost
-from harness.checkers.raft.committed_log import committed_logs, kv_requests
-from harness.checkers.raft.trace_views import once_per_trace
+from harness.checkers.reference.raft.committed_log import committed_logs, kv_requests
 from harness.checkers.run.unused_disks import SYNCFS
+from harness.checkers.trace_views import once_per_trace
 from harness.history.operation import Operation
 from reports.wording import LOST_MAX
 

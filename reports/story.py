@@ -34,7 +34,7 @@ from cluster.trace import (
     VersionStarted,
     VoteDecided,
 )
-from harness.checkers.raft.trace_views import once_per_trace, rare_events
+from harness.checkers.trace_views import once_per_trace, rare_events
 from reports.fault_spans import faults_in_force
 
 EVENTS_MAX: Final = 24

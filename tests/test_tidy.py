@@ -49,59 +49,68 @@ EDGES = {
     "cluster/reference/query_cli.py": "a question from a shell to a running cluster",
     "cluster/reference/node/start_rotation.py": "an administrator inside a real process",
     "cluster/reference/node/start_node.py": "a person starts a real process",
-    "cluster/worlds/docker/": "containers, the daemon, programs that build images",
-    "cluster/worlds/host/archives.py": "real files",
-    "cluster/worlds/host/clock_library.py": "builds the library; tells it when a drift began",
-    "cluster/worlds/host/crash_images/image_files.py": "real files",
-    "cluster/worlds/host/recording/": "traces a real program on real files",
-    "cluster/worlds/host/files.py": "real files",
-    "cluster/worlds/host/guard.py": "waits for the end of another process",
-    "cluster/worlds/host/limits.py": "limits of real processes and disks",
-    "cluster/worlds/host/linux_calls.py": "system calls",
-    "cluster/worlds/host/orphans.py": "ends real processes",
-    "cluster/worlds/host/packet_queue.py": "starts the daemon that holds packets",
-    "cluster/worlds/host/packet_queue_daemon.py": "packets of the kernel, in real time",
-    "cluster/worlds/host/programs.py": "runs programs of the host",
-    "cluster/worlds/host/repair_journal.py": (
+    "cluster/worlds/hosts/docker/": "containers, the daemon, programs that build images",
+    "cluster/worlds/linux/archives.py": "real files",
+    "cluster/worlds/linux/clock_library.py": "builds the library; tells it when a drift began",
+    "cluster/worlds/disks/crash_images/image_files.py": "real files",
+    "cluster/worlds/disks/recording/": "traces a real program on real files",
+    "cluster/worlds/disks/directory_tree.py": "real files",
+    "cluster/worlds/linux/guard.py": "starts a process",
+    "cluster/worlds/linux/limits.py": "limits of real processes and disks",
+    "cluster/worlds/linux/linux_calls.py": "system calls",
+    "cluster/worlds/linux/orphans.py": "ends real processes",
+    "cluster/worlds/network/packet_queue.py": "starts the daemon that holds packets",
+    "cluster/worlds/network/packet_queue_daemon.py": "packets of the kernel, in real time",
+    "cluster/worlds/linux/programs.py": "runs programs of the host",
+    "cluster/worlds/linux/repair_journal.py": (
         "knows the process that a change of the host belongs to"
     ),
-    "cluster/worlds/host/loop_disk.py": "mounts real file systems",
-    "cluster/worlds/host/short_path.py": "a real folder, with a name that no other run has",
-    "cluster/worlds/host/sparse_files.py": "real files",
-    "cluster/worlds/host/written_files.py": "real files, and those that real processes have open",
-    "cluster/worlds/host/power_disk/__main__.py": "a real process begins here",
-    "cluster/worlds/host/power_disk/assertion_file.py": "notes the real time of each write",
-    "cluster/worlds/host/power_disk/backing.py": "real files",
-    "cluster/worlds/host/power_disk/caller.py": "reads in /proc what a thread waits for",
-    "cluster/worlds/host/power_disk/control.py": "a socket and a thread beside FUSE's loop",
-    "cluster/worlds/host/power_disk/crash_gate.py": (
+    "cluster/worlds/disks/loop_disk.py": "mounts real file systems",
+    "cluster/worlds/linux/short_path.py": "a real folder, with a name that no other run has",
+    "cluster/worlds/linux/sparse_files.py": "real files",
+    "cluster/worlds/disks/written_files.py": "real files, and those that real processes have open",
+    "cluster/worlds/disks/mounted/__main__.py": "a real process begins here",
+    "cluster/worlds/disks/mounted/assertion_file.py": "notes the real time of each write",
+    "cluster/worlds/disks/mounted/backing.py": "real files",
+    "cluster/worlds/disks/mounted/caller.py": "reads in /proc what a thread waits for",
+    "cluster/worlds/disks/mounted/control.py": "a socket and a thread beside FUSE's loop",
+    "cluster/worlds/disks/mounted/crash_gate.py": (
         "holds a thread of FUSE until the harness releases it"
     ),
-    "cluster/worlds/host/power_disk/held_caller.py": "traces a real thread for a real time",
-    "cluster/worlds/host/power_disk/libfuse.py": "a variable chooses the library",
-    "cluster/worlds/host/power_disk/operations.py": "what FUSE calls",
-    "cluster/worlds/host/power_disk/power_disk.py": "starts and ends a daemon",
-    "cluster/worlds/host/power_disk/socket_name.py": (
+    "cluster/worlds/disks/mounted/held_caller.py": "traces a real thread for a real time",
+    "cluster/worlds/disks/mounted/libfuse.py": "a variable chooses the library",
+    "cluster/worlds/disks/mounted/operations.py": "what FUSE calls",
+    "cluster/worlds/disks/mounted/power_disk.py": "starts and ends a daemon",
+    "cluster/worlds/disks/mounted/socket_name.py": (
         "a descriptor of a folder, for a name that is short"
     ),
-    "cluster/worlds/host/power_disk/sparse_file.py": "real files",
-    "cluster/worlds/host/power_disk/handle.py": "real files",
-    "cluster/worlds/host/power_disk/volume.py": (
+    "cluster/worlds/disks/mounted/sparse_file.py": "real files",
+    "cluster/worlds/disks/mounted/handle.py": "real files",
+    "cluster/worlds/disks/mounted/volume.py": (
         "real files, and the numbers of errors and flags in os"
     ),
     "cluster/long_waits.py": "a timer that prints a line, and decides nothing",
     "cluster/user_cache.py": "a variable names the folder",
     "cluster/worlds/images/": "real files and mounts",
-    "cluster/worlds/isolated/": "real processes in namespaces of their own",
-    "cluster/worlds/lockstep/": (
+    "cluster/worlds/hosts/namespaces/": "real processes in namespaces of their own",
+    "cluster/worlds/hosts/simulator/": (
         "traces real processes, to which it gives time, network and randomness"
     ),
-    "cluster/worlds/local/": "real processes, ports and time",
+    "cluster/worlds/reference/local/": "real processes, ports and time",
     "cluster/worlds/masked_folder.py": "real files, and a process that outlasts the harness",
-    "cluster/worlds/process/": "what worlds of real processes share: real time, signals, lines",
+    "cluster/worlds/reference/processes/": "real time, signals and connections",
+    "cluster/worlds/reference/docker/": "containers and their processes",
+    "cluster/worlds/reference/ssh/": "connections, and nodes on other hosts",
+    "cluster/worlds/real_time/": "real time and signals",
+    "cluster/worlds/disks/mapped_files.py": "real files",
+    "cluster/worlds/guard_process.py": "waits for the end of another process",
+    "cluster/worlds/linux/cleanup.py": "ends real processes",
+    "cluster/worlds/linux/entering.py": "real mounts",
+    "cluster/worlds/log_tail.py": "real files",
+    "cluster/worlds/ssh_agent.py": "the process that keeps a node on its host",
     "cluster/systems/": "clients of other programs",
     "cluster/worlds/system/": "other programs, their clients and real time",
-    "cluster/worlds/ssh/": "connections, and the process that keeps a node on its host",
+    "cluster/worlds/hosts/ssh/": "connections, and the process that keeps a node on its host",
     "cluster/worlds/tape.py": "random.Random, seeded: the one source of all draws",
     "commands/campaign/": "runs many seeds, in many processes, and says how long they took",
     "commands/cli/": "the command line",
@@ -277,7 +286,7 @@ def names_of_some_builds(module: ast.Module) -> list[str]:
 
 @pytest.mark.slow
 def test_nothing_needs_a_certain_build_of_python() -> None:
-    """Calls and constants that a build may lack come from `cluster.worlds.host.linux_calls`."""
+    """Calls and constants that a build may lack come from `cluster.worlds.linux.linux_calls`."""
     uses = [
         f"{name(path)}: {used}"
         for path in [*sources(*PACKAGES, "examples", "installation"), *ROOT.glob("reprise*.py")]

@@ -15,7 +15,7 @@ import msgspec
 from cluster.reference.group_keys import keys_over
 from cluster.worlds.tape import Stream
 from harness.check.run_checker import Linearizability
-from harness.checkers.durability.acknowledged import logged_register
+from harness.checkers.reference.durability.acknowledged import logged_register
 from harness.generator import RandomSource, each_thread
 from harness.runner.test import Workload
 from harness.scenario import Percent

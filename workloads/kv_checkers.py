@@ -8,14 +8,14 @@ acknowledged operation, so that the durability checker can look for it.
 from typing import Any
 
 from harness.checkers.checker import Checker
-from harness.checkers.durability.acknowledged import Durability, Logged
-from harness.checkers.raft.liveness import Liveness
-from harness.checkers.raft.replica_agreement import Agreement
-from harness.checkers.raft.restart_loop import RestartLoop
-from harness.checkers.raft.unexpected_exits import UnexpectedExits
+from harness.checkers.reference.durability.acknowledged import Durability, Logged
+from harness.checkers.reference.raft.liveness import Liveness
+from harness.checkers.reference.raft.replica_agreement import Agreement
+from harness.checkers.reference.restart_loop import RestartLoop
 from harness.checkers.run.availability import Availability
 from harness.checkers.run.crash_facts import CrashFacts
 from harness.checkers.run.stats import Stats
+from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.checkers.run.wrong_answers import WrongAnswers
 
 

@@ -41,10 +41,10 @@ from cluster.requests import Request
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import World
 from harness.check.run_checker import Linearizability
-from harness.checkers.durability.acknowledged import logged_register
-from harness.checkers.raft.log_outcomes import outcomes_from_log
-from harness.checkers.registry.checker import RegistryModel
-from harness.checkers.registry.key_lifecycle import KeyLifecycle
+from harness.checkers.reference.durability.acknowledged import logged_register
+from harness.checkers.reference.raft.log_outcomes import outcomes_from_log
+from harness.checkers.reference.registry.checker import RegistryModel
+from harness.checkers.reference.registry.key_lifecycle import KeyLifecycle
 from harness.checkers.run.availability import RECOVERY_LIMIT_NS
 from harness.generator import (
     SECOND_NS,

@@ -17,7 +17,7 @@ import msgspec
 
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import World
-from harness.checkers.mvcc.timestamp_reads import TimestampReads
+from harness.checkers.reference.mvcc.timestamp_reads import TimestampReads
 from harness.generator import (
     RandomSource,
     delay,

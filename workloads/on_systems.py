@@ -20,7 +20,6 @@ from harness.checkers.objects.last_values import LastValues
 from harness.checkers.objects.revisions import Revisions
 from harness.checkers.objects.seen_appends import SeenAppends
 from harness.checkers.objects.watch import Watch
-from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.assertions import Assertions
 from harness.checkers.run.availability import Availability
 from harness.checkers.run.circumstances import WithCircumstances
@@ -34,6 +33,7 @@ from harness.checkers.run.recovery import LockAwareRecovery, Recovery
 from harness.checkers.run.rejoin import Rejoin
 from harness.checkers.run.stats import Stats
 from harness.checkers.run.stuck_keys import StuckKeys
+from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.checkers.run.wrong_answers import WrongAnswers
 from harness.errors import UserMistake
 from harness.generator import (

@@ -14,8 +14,8 @@ import msgspec
 from cluster.reference.group_keys import keys_over
 from cluster.worlds.tape import Stream
 from harness.check.run_checker import Linearizability
-from harness.checkers.durability.acknowledged import logged_register
-from harness.checkers.raft.log_outcomes import outcomes_from_log
+from harness.checkers.reference.durability.acknowledged import logged_register
+from harness.checkers.reference.raft.log_outcomes import outcomes_from_log
 from harness.generator import PENDING, Answer, Context, Generator, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload

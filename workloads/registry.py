@@ -31,8 +31,8 @@ from cluster.reference.machine.key_ranges import group_of
 from cluster.requests import Reply, Request
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import World, groups_of
-from harness.checkers.durability.acknowledged import logged_register
-from harness.checkers.registry.checker import RegistryModel
+from harness.checkers.reference.durability.acknowledged import logged_register
+from harness.checkers.reference.registry.checker import RegistryModel
 from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
 from harness.errors import UserMistake
 from harness.generator import (

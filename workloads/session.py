@@ -18,7 +18,7 @@ import msgspec
 
 from cluster.worlds.tape import Stream
 from harness.checkers.causal.guarantees import SessionGuarantees
-from harness.checkers.durability.acknowledged import logged_register
+from harness.checkers.reference.durability.acknowledged import logged_register
 from harness.generator import RandomSource, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload

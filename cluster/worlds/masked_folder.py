@@ -19,8 +19,8 @@ from pathlib import Path
 
 from cluster.masking.in_force import lift, put_in_force
 from cluster.masking.mask import Mask, Secrets, is_ordinary
-from cluster.worlds.host.programs import module_path
-from cluster.worlds.host.sparse_files import copy_file, data_blocks
+from cluster.worlds.linux.programs import module_path
+from cluster.worlds.linux.sparse_files import copy_file, data_blocks
 from cluster.worlds.log_times import TIMES
 
 _HEAD_BYTES = 8192

@@ -31,7 +31,7 @@ def _interrupt(number: int, _frame: object) -> None:
     raise KeyboardInterrupt
 
 
-# A run in real time handles such signals itself (`cluster.worlds.process.interrupts`).
+# A run in real time handles such signals itself (`cluster.worlds.real_time.interrupts`).
 _interrupt.acts_like_ctrl_c = True  # type: ignore[attr-defined]
 
 

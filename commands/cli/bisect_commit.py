@@ -22,7 +22,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.bisect.clone import Clone, own_environment
 from commands.campaign.bisect.rules import Runs, TestedCommit, is_rate_measured, mark_of
 from commands.campaign.project.copies import copy_in

@@ -55,7 +55,7 @@ def _note_end(path: str) -> None:
 
 def _fork(system: str) -> str:
     """Return the path of the note in the child; the parent does not return."""
-    from cluster.worlds.host import linux_calls  # this file also runs as a script
+    from cluster.worlds.linux import linux_calls  # this file also runs as a script
 
     note, parent = linux_calls.memfd_create("note", 0), os.getpid()
     path = f"/proc/{parent}/fd/{note}"

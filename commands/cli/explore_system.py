@@ -16,7 +16,7 @@ from cluster.command_name import CALLED
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import services_of
 from cluster.systems.system import System
-from cluster.worlds.host.power_disk.power_disk import NameRule
+from cluster.worlds.disks.mounted.power_disk import NameRule
 from cluster.worlds.world import DiskCrash, DiskOperation
 from commands.campaign.explore.cluster_crashes import explore_cluster
 from commands.campaign.explore.operation_crashes import Bounds, OperationCrashes, explore_system

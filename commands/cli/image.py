@@ -22,8 +22,8 @@ from commands.cli.exit_codes import Exit
 )
 def command(base: str) -> int:
     """Build the image for nodes, unless it is up to date, and print its name."""
-    from cluster.worlds.docker.daemon import connect
-    from cluster.worlds.docker.image import node_image
+    from cluster.worlds.hosts.docker.daemon import connect
+    from cluster.worlds.reference.docker.image import node_image
 
     started_s = time.monotonic()
     built = []

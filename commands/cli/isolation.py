@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.world_errors import world_errors
 from commands.cli.client_watch import watch_client
@@ -36,7 +36,7 @@ def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None
 
 def seek_mounted_disks(scenarios: Sequence[Scenario]) -> None:
     """Start this command again in a user namespace, if only there the main job can mount disks."""
-    from cluster.worlds.isolated.unprivileged import mounts_only_in_namespace
+    from cluster.worlds.hosts.namespaces.unprivileged import mounts_only_in_namespace
     from commands.campaign.run.guarantees import prefers_mounted_disks
 
     # From a user namespace, neither containers nor other hosts can be reached.
@@ -66,7 +66,7 @@ def ensure_isolation(arguments: Sequence[str] = ()) -> None:
 
     Call it before anything is done. Raises UserMistake with what to install or to allow.
     """
-    from cluster.worlds.isolated.unprivileged import enter_user_namespace
+    from cluster.worlds.hosts.namespaces.unprivileged import enter_user_namespace
 
     with world_errors("the world local cannot run here: "):
         enter_user_namespace(arguments)

@@ -14,7 +14,7 @@ from types import FrameType
 
 import click
 
-from cluster.worlds.host.orphans import adopt_orphans, kill_children, wait_for
+from cluster.worlds.linux.orphans import adopt_orphans, kill_children, wait_for
 from commands.cli.exit_codes import Exit
 
 _GRACE_S = 10.0

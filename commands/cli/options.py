@@ -191,7 +191,7 @@ def reach_from(values: Mapping[str, Any]) -> Any:
     """Return how to reach the hosts of the world ssh; the defaults where the command has no such
     options.
     """
-    from cluster.worlds.ssh.addresses import SshAccess
+    from cluster.worlds.hosts.ssh.addresses import SshAccess
 
     return SshAccess(
         hosts=values.get("hosts") or (),

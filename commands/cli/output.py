@@ -16,17 +16,17 @@ import click
 import msgspec
 
 from cluster.command_name import CALLED, as_called
-from cluster.worlds.lockstep.departures import blame, listed
+from cluster.worlds.hosts.simulator.departures import blame, listed
 from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import alike, is_cause
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.invariant_names import named_cause
-from harness.checkers.raft.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
 from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS
 from harness.checkers.run.crash_facts import in_vain
 from harness.checkers.run.rejoin import REPAIRS
 from harness.checkers.run.shared_data import DISTURBED
+from harness.checkers.run.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
 from harness.records.cause_groups import groups_of_run
 from harness.records.failure_cause import Cause

@@ -129,7 +129,7 @@ def _try_start(disk: Any, key_file: Path | None) -> Any:
     from cluster.reference.node.dump import copy_disk
     from cluster.reference.node.key_file import KEY_VARIABLE, key_source
     from cluster.reference.node.repair import keeps_versions, owner_of
-    from cluster.worlds.sim.recovery_check import check_recovery
+    from cluster.worlds.reference.simulator.recovery_check import check_recovery
 
     owner = owner_of(disk)
     encrypted = disk.exists(SIDECAR_NAME)

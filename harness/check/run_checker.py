@@ -19,7 +19,7 @@ class LinearizableObject:
 
     Operations that the model does not know are left out. With `keyed`, values are [key, value], and
     every key is judged alone. `knows` returns outcomes that clients do not know (see
-    `harness.checkers.raft.log_outcomes`): a valid history is judged once more with these.
+    `harness.checkers.reference.raft.log_outcomes`): a valid history is judged once more with these.
     """
 
     name = "linearizable"

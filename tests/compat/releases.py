@@ -7,9 +7,9 @@ import tarfile
 from pathlib import Path
 
 import offered
+from cluster.worlds.host.archives import unpack
 
 import reprise
-from cluster.worlds.host.archives import unpack
 from commands.cli.error_handling import run_command
 from harness.store import Store
 

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import offered
 import pytest
+from cluster.worlds.host.archives import unpack
 
 import reprise
-from cluster.worlds.host.archives import unpack
 from commands.cli.error_handling import run_command
 from harness.records.night_folder import nights_of
 from harness.records.shrunk import ShrunkFiles

@@ -9,9 +9,9 @@ import tarfile
 from pathlib import Path
 
 import pytest
+from cluster.worlds.host.archives import unpack
 
 from cluster.trace import Fault, Installed
-from cluster.worlds.host.archives import unpack
 from commands.cli.error_handling import run_command
 from harness.records.night_folder import nights_of
 from harness.store import NotARunFolder, RunFolder, Store

@@ -13,9 +13,9 @@ from cluster.reference.storage.disk import Disk
 from cluster.reference.storage.real_disk import RealDisk
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.worlds.damage import DamageImpossible, Damager, DamageTarget
-from cluster.worlds.host.files import DirectoryTree, swap_directories
-from cluster.worlds.sim.files import SimTree
-from cluster.worlds.sim.node_slot import NodeSlot
+from cluster.worlds.disks.directory_tree import DirectoryTree, swap_directories
+from cluster.worlds.reference.simulator.files import SimTree
+from cluster.worlds.reference.simulator.node_slot import NodeSlot
 from cluster.worlds.world import FileDamage
 
 FILES = {

@@ -9,10 +9,10 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from lockstep_lab import output, python, simulated
+from simulator_lab import output, python, simulated
 
-from cluster.worlds.host.power_disk.device import DeviceFault
-from cluster.worlds.host.power_disk.power_disk import PowerDisk
+from cluster.worlds.disks.mounted.device import DeviceFault
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
 from cluster.worlds.world import DiskCrash, DiskFault
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]

@@ -15,7 +15,7 @@ import msgspec
 import pytest
 from crashing_disk import CrashingDisk
 
-from cluster.worlds.sim import world as sim
+from cluster.worlds.reference.simulator import world as sim
 from cluster.worlds.tape import Tape
 from cluster.worlds.world import World
 from commands.campaign.run.plan import make_plan

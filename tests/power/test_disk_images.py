@@ -13,7 +13,7 @@ import pytest
 from cluster.reference.bugs.catalogue import CATALOGUE
 from commands.campaign.explore import disk_images
 from commands.campaign.explore.disk_images import ImageCoverage, explore_images
-from harness.checkers.durability.disk_images import ImageChecker
+from harness.checkers.reference.durability.disk_images import ImageChecker
 from harness.scenario import Scenario
 
 

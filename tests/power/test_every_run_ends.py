@@ -13,8 +13,8 @@ from cluster.reference.machine.components import Components
 from cluster.reference.machine.machine import StateMachine
 from cluster.reference.node.queries import Query
 from cluster.reference.node.replica import Replica
-from cluster.worlds.sim.kernel import Kernel
-from cluster.worlds.sim.livelock import Livelock, LivelockGuard
+from cluster.worlds.reference.simulator.kernel import Kernel
+from cluster.worlds.reference.simulator.livelock import Livelock, LivelockGuard
 from cluster.worlds.tape import Tape
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate, simulate_plan

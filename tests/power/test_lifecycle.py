@@ -7,7 +7,7 @@ import pytest
 from plaintext import KEYS, files_of, late_values, readable
 
 from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.worlds.sim.world import SimWorld
+from cluster.worlds.reference.simulator.world import SimWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate, simulate_plan

@@ -17,7 +17,7 @@ from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate
 from commands.campaign.search.bug_score import _search, scenario_of, score, search_bug
 from commands.cli.options import known
-from harness.checkers.raft.invariants import RaftInvariants
+from harness.checkers.reference.raft.invariants import RaftInvariants
 from harness.scenario import Scenario, check_names, check_values
 
 SCORED = {bug_id: bug for bug_id, bug in CATALOGUE.items() if bug.scenario is not None}

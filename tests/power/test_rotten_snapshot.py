@@ -9,7 +9,7 @@ from typing import Any
 from cluster.reference.machine.components import Components
 from cluster.reference.node.config import NodeConfig
 from cluster.requests import Request
-from cluster.worlds.sim.world import SimOptions, SimWorld
+from cluster.worlds.reference.simulator.world import SimOptions, SimWorld
 from cluster.worlds.tape import Tape
 from nemesis.targets import leader_of
 from workloads.leader_client import LeaderConnection

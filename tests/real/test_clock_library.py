@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from cluster.worlds.errors import WorldMissing
-from cluster.worlds.host.clock_library import ClockFile, built_library, environment
+from cluster.worlds.linux.clock_library import ClockFile, built_library, environment
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

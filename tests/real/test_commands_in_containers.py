@@ -13,7 +13,7 @@ import docker_lab
 import pytest
 
 import reprise
-from cluster.worlds.docker.daemon import connect
+from cluster.worlds.hosts.docker.daemon import connect
 from commands.campaign.run.cleanup import clean_up_killed_runs
 from harness.errors import HarnessError
 

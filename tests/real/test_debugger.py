@@ -17,10 +17,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from lockstep_lab import ending_of, start
+from simulator_lab import ending_of, start
 
-from cluster.worlds.host import linux_calls
-from cluster.worlds.lockstep.hosts import SUPERVISOR
+from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
+from cluster.worlds.linux import linux_calls
 from commands.campaign.repeating.debuggers import stopped_processes
 from commands.cli import main
 

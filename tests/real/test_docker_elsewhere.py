@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from cluster.worlds.docker import daemon
 from cluster.worlds.errors import WorldMissing
+from cluster.worlds.hosts.docker import daemon
 
 NO_PROCESS = 2**22 + 1
 """Above the largest process id of Linux."""

@@ -16,14 +16,14 @@ import pytest
 import cluster
 from cluster.reference.node.config import NodeConfig
 from cluster.requests import CrashOrder, Request
-from cluster.worlds.docker import container
-from cluster.worlds.docker.cleanup import RUN
-from cluster.worlds.docker.container import ContainerProcess
-from cluster.worlds.docker.daemon import connect
-from cluster.worlds.docker.exit_status import exit_code_of
-from cluster.worlds.docker.image import USER_ID, node_image
 from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
-from cluster.worlds.host import linux_calls
+from cluster.worlds.hosts.docker.cleanup import RUN
+from cluster.worlds.hosts.docker.daemon import connect
+from cluster.worlds.linux import linux_calls
+from cluster.worlds.reference.docker import container
+from cluster.worlds.reference.docker.container import ContainerProcess
+from cluster.worlds.reference.docker.exit_status import exit_code_of
+from cluster.worlds.reference.docker.image import USER_ID, node_image
 from cluster.worlds.world import DiskFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

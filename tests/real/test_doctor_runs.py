@@ -21,8 +21,8 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 ROOT = Path(__file__).parents[2]
 BROKEN_DISK = """
 import sys
-if "cluster.worlds.host.power_disk" in sys.orig_argv:
-    from cluster.worlds.host.power_disk.operations import Operations
+if "cluster.worlds.disks.mounted" in sys.orig_argv:
+    from cluster.worlds.disks.mounted.operations import Operations
     def refuse(*arguments):
         raise OSError(22, "broken")
     Operations.utimens = refuse

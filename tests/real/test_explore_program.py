@@ -425,7 +425,7 @@ def test_bad_input_gets_one_line_and_leaves_nothing(tmp_path, words, line):
 
 def test_a_recording_past_its_limit_is_refused(explore, monkeypatch):
     """The program is ended."""
-    monkeypatch.setattr("cluster.worlds.host.recording.files.OPERATIONS_MAX", 50)
+    monkeypatch.setattr("cluster.worlds.disks.recording.files.OPERATIONS_MAX", 50)
 
     def run(data):
         while True:

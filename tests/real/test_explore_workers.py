@@ -61,7 +61,7 @@ with Workers(trials, 2) as workers:
 def test_ctrl_c_while_workers_are_forked_is_not_lost_and_leaves_none(tmp_path):
     """A program that has imported Reprise may go on after it."""
     code = """
-from cluster.worlds.host.orphans import children
+from cluster.worlds.linux.orphans import children
 workers = Workers(trials, 2)
 os.register_at_fork(after_in_parent=lambda: signal.raise_signal(signal.SIGINT))
 try:

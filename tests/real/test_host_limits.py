@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.host.limits import GroupLimits, group_files, limit_open_files
-from cluster.worlds.host.repair_journal import ChangeLog, repair
+from cluster.worlds.linux.limits import GroupLimits, group_files, limit_open_files
+from cluster.worlds.linux.repair_journal import ChangeLog, repair
 from cluster.worlds.world import Limits
 
 MEGABYTE = 1_000_000

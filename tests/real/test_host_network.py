@@ -23,8 +23,8 @@ import pytest
 from namespace_lab import CLIENT, NamespaceLab, run
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.host.network import HostNetwork, NodeInterface
-from cluster.worlds.host.repair_journal import ChangeLog, repair
+from cluster.worlds.linux.repair_journal import ChangeLog, repair
+from cluster.worlds.network.faults import HostNetwork, NodeInterface
 from cluster.worlds.world import LinkFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -199,8 +199,8 @@ def test_nothing_is_left_behind(lab: NamespaceLab, tmp_path: Path) -> None:
 KILLED = """
 import os, signal, sys
 from pathlib import Path
-from cluster.worlds.host.network import HostNetwork, NodeInterface
-from cluster.worlds.host.repair_journal import ChangeLog
+from cluster.worlds.network.faults import HostNetwork, NodeInterface
+from cluster.worlds.linux.repair_journal import ChangeLog
 from cluster.worlds.world import LinkFault
 directory, hub, *words = sys.argv[1:]
 places = {}

@@ -11,16 +11,16 @@ from pathlib import Path
 import docker_lab
 import pytest
 
-from cluster.worlds.docker.cleanup import HARNESS
-from cluster.worlds.docker.daemon import connect
+from cluster.worlds.hosts.docker.cleanup import HARNESS
+from cluster.worlds.hosts.docker.daemon import connect
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 COMMAND = """
 import itertools, os, signal, sys, threading
-from cluster.worlds.docker.site import DockerHost
-from cluster.worlds.isolated.program_host import ProgramHost
-from cluster.worlds.process import timeline
+from cluster.worlds.reference.docker.site import DockerHost
+from cluster.worlds.hosts.namespaces.program_host import ProgramHost
+from cluster.worlds.real_time import timeline
 from commands.cli.__main__ import main
 
 # No limit may be what ends this run.

@@ -20,7 +20,7 @@ import pytest
 
 import cluster
 from benchmarks.soak_machine import machine
-from cluster.worlds.docker.daemon import connect
+from cluster.worlds.hosts.docker.daemon import connect
 from commands.campaign.run.cleanup import clean_up_killed_runs
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

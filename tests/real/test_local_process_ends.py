@@ -19,8 +19,8 @@ from cluster.reference.node.main import EXIT_CONFIG, EXIT_MISTAKE, EXIT_REFUSED,
 from cluster.reference.node.process_config import ProcessConfig
 from cluster.reference.storage.real_disk import RealDisk
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.local.ports import HOST, HeldPorts
-from cluster.worlds.local.world import LocalOptions, LocalWorld
+from cluster.worlds.reference.local.ports import HOST, HeldPorts
+from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

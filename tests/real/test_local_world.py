@@ -15,7 +15,7 @@ from cluster.reference.node.process_config import LinkCuts, read_process_config
 from cluster.requests import CrashOrder
 from cluster.trace import Applied, Armed, FalseClaim, HitPoint, Stopped
 from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
-from cluster.worlds.process.host import AwaitedProcess
+from cluster.worlds.reference.processes.host import AwaitedProcess
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

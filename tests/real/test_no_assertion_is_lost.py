@@ -12,8 +12,8 @@ import pytest
 import ssh_lab
 
 import reprise
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
 from cluster.worlds.errors import WorldMissing
-from cluster.worlds.host.power_disk.power_disk import PowerDisk
 from cluster.worlds.system.client_assertions import ClientAssertions
 from commands.campaign.run.cutting_off import cutting_off
 from commands.campaign.systems import observation

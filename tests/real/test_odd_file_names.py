@@ -13,8 +13,8 @@ import pytest
 
 from cluster.ledger import legible
 from cluster.worlds.damage import Damager
-from cluster.worlds.host.files import DirectoryTree
-from cluster.worlds.local.cleanup import start_ticks
+from cluster.worlds.disks.directory_tree import DirectoryTree
+from cluster.worlds.linux.cleanup import start_ticks
 from cluster.worlds.system.programs import version_of
 from cluster.worlds.world import FileDamage
 from commands.cli import main

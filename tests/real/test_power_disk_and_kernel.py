@@ -16,10 +16,10 @@ from pathlib import Path
 
 import pytest
 
+from cluster.worlds.disks import loop_disk
+from cluster.worlds.disks.loop_disk import LoopDisk, remove_stale
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
 from cluster.worlds.errors import WorldMissing
-from cluster.worlds.host import loop_disk
-from cluster.worlds.host.loop_disk import LoopDisk, remove_stale
-from cluster.worlds.host.power_disk.power_disk import PowerDisk
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -124,7 +124,8 @@ def test_images_of_dead_harnesses_are_removed(require, tmp_path):
     """A harness killed by SIGKILL leaves a mount and an image; the next start takes both away."""
     require("ext4", "is what the model is compared with")
     code = (
-        "import sys; from pathlib import Path; from cluster.worlds.host.loop_disk import LoopDisk\n"
+        "import sys; from pathlib import Path\n"
+        "from cluster.worlds.disks.loop_disk import LoopDisk\n"
         "disk = LoopDisk(Path(sys.argv[1]), 'ext4'); disk.start()\n"
         "print(disk._image, flush=True); sys.stdin.read()\n"
     )

@@ -21,9 +21,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.host.loop_disk import LoopDisk
-from cluster.worlds.host.power_disk.device import DeviceFault
-from cluster.worlds.host.power_disk.power_disk import PowerDisk
+from cluster.worlds.disks.loop_disk import LoopDisk
+from cluster.worlds.disks.mounted.device import DeviceFault
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -12,7 +12,7 @@ from local_lab import MS, NODES, SECOND, Lab, in_lab
 
 from cluster.requests import CrashOrder
 from cluster.trace import FalseClaim, Stopped
-from cluster.worlds.local.world import LocalOptions, LocalWorld
+from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 from cluster.worlds.world import DiskFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from lockstep_lab import ending_of, python, start
+from simulator_lab import ending_of, python, start
 
 import reprise
 from cluster.worlds.activity import ACTIVITY, Activity, DiskCall, Message
-from cluster.worlds.lockstep.hosts import SUPERVISOR
+from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
 from harness.store import open_run
 from reports.loading import read_run
 from reports.merged_logs import merged_logs

@@ -76,7 +76,7 @@ def test_a_daemon_that_cannot_be_used_is_refused(
     line = refusal(tmp_path, "--world", "docker", DOCKER_HOST=f"tcp://{closed_port}")
     assert "another machine's daemon" in line
     assert "try: unset DOCKER_HOST" in line
-    script = "from cluster.worlds.docker.daemon import connect; connect()"
+    script = "from cluster.worlds.hosts.docker.daemon import connect; connect()"
     done = subprocess.run(
         ["unshare", "--user", sys.executable, "-c", script],
         cwd=ROOT,

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 from beside_linux import TOOLS, check_on_both, printed
-from lockstep_lab import output, python, simulated, start
 from lossy_project import OPTIONS, write_project
+from simulator_lab import output, python, simulated, start
 
-from cluster.worlds.lockstep.moved_folders import Move, renamed
+from cluster.worlds.hosts.simulator.moved_folders import Move, renamed
 from commands.campaign.project.files import OUR_PARTS, REPRISE
 from commands.campaign.systems.simulation import simulate_system
 from harness.scenario import Scenario

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from beside_linux import TOOLS, on_both
-from lockstep_lab import output, python, simulated, start
+from simulator_lab import output, python, simulated, start
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -3,7 +3,7 @@
 import compileall
 
 import pytest
-from lockstep_lab import ending_of, output, python, simulated
+from simulator_lab import ending_of, output, python, simulated
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

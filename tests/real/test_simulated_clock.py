@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from lockstep_lab import output, python, simulated
+from simulator_lab import output, python, simulated
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from beside_linux import TOOLS, check_on_both, printed
-from lockstep_lab import python, simulated
+from simulator_lab import python, simulated
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from beside_linux import TOOLS, on_both, printed
-from lockstep_lab import output, python, simulated, start
+from simulator_lab import output, python, simulated, start
 
 from commands.cli import main
 

@@ -13,13 +13,13 @@ import time
 from pathlib import Path
 
 import pytest
-from lockstep_lab import NODES, ending_of, output, python, simulated, start
+from simulator_lab import NODES, ending_of, output, python, simulated, start
 
 from cluster.systems.system import System
-from cluster.worlds.lockstep.call_log import first_different_call
-from cluster.worlds.lockstep.fixed_world import RUN
-from cluster.worlds.lockstep.hosts import SUPERVISOR
-from cluster.worlds.lockstep.world import SimulatedWorld
+from cluster.worlds.hosts.simulator.call_log import first_different_call
+from cluster.worlds.hosts.simulator.fixed_world import RUN
+from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
+from cluster.worlds.hosts.simulator.world import SimulatedWorld
 from cluster.worlds.system.node import Incarnation
 from cluster.worlds.world import LinkFault, Moment
 
@@ -313,7 +313,7 @@ def test_nothing_of_a_simulation_outlives_a_killed_harness(
     """Server, supervisor, runner and guest end after ``kill -9``; they need no root."""
     mark, tests = f"/mark/{tmp_path.name}/{os.getpid()}", Path(__file__).parents[1]
     code = (
-        "import runpy, sys, lockstep_lab as lab; "
+        "import runpy, sys, simulator_lab as lab; "
         "lab.ending_of(runpy.run_path(sys.argv[1])['endless'], 'guest' + sys.argv[2])"
     )
     environment = {

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 from beside_linux import printed
-from lockstep_lab import ending_of, python, simulated
+from simulator_lab import ending_of, python, simulated
 
-from cluster.worlds.lockstep import clock_page
+from cluster.worlds.hosts.simulator import clock_page
 from commands.campaign.doctor.ways_in import server_in_simulation
 from commands.campaign.systems import simulation
 from commands.cli import main

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from beside_linux import TOOLS, check_on_both, printed
-from lockstep_lab import python, simulated, start
+from simulator_lab import python, simulated, start
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

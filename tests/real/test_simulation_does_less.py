@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-import lockstep_lab
 import pytest
+import simulator_lab
 from beside_linux import TOOLS, printed
-from lockstep_lab import python
+from simulator_lab import python
 
 from commands.campaign.systems import preparation, simulation
 from commands.cli import main
@@ -140,8 +140,8 @@ def test_a_program_that_looks_at_many_files_sees_the_same_without_its_stops(tmp_
     """A log of calls needs every stop, so there the C library stays as it is."""
     command = python(TOOLS + LOOKS)
 
-    usual = lockstep_lab.simulated(printed, command)
-    logged = lockstep_lab.simulated(printed, command, calls=str(tmp_path / "calls.txt"))
+    usual = simulator_lab.simulated(printed, command)
+    logged = simulator_lab.simulated(printed, command, calls=str(tmp_path / "calls.txt"))
 
     assert logged.endswith("ENOENT ENOTDIR False")
     assert usual == logged.removesuffix("False") + "True"

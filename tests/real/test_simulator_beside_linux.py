@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 from beside_linux import on_both, printed
-from lockstep_lab import output, python, simulated
+from simulator_lab import output, python, simulated
 
-from cluster.worlds.isolated.hosts import IsolatedHosts
+from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.lockstep import system_calls
-from cluster.worlds.lockstep.departures import blame
+from cluster.worlds.hosts.simulator import system_calls
+from cluster.worlds.hosts.simulator.departures import blame
 from commands.cli import main
 
 TESTS, PACKAGE = Path(__file__).parent, Path(system_calls.__file__).parent

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from cluster.systems.system import Node, System
-from cluster.worlds.isolated.hosts import IsolatedHosts
+from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
 from cluster.worlds.system import readiness
 from cluster.worlds.system.world import SystemWorld
 from harness.history.operation import Operation

@@ -154,8 +154,8 @@ import sys
 from pathlib import Path
 import msgspec
 from cluster.reference.node.config import NodeConfig
-from cluster.worlds.ssh.addresses import SshAccess
-from cluster.worlds.ssh.world import SshOptions, SshWorld
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 from cluster.worlds.world import Limits, LinkFault
 
 nodes = ("n1", "n2")

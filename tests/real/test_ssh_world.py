@@ -19,7 +19,8 @@ from world_lab import CONFIG, MS, NODES, SECOND, between_up_and_down, leader
 from cluster.requests import Request
 from cluster.trace import Applied, Stopped
 from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.ssh import bundles, connection, site
+from cluster.worlds.hosts.ssh import bundles, connection
+from cluster.worlds.reference.ssh import site
 from commands.cli import main
 from harness.store import RunFolder
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.isolated.hosts import IsolatedHosts
+from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
 from cluster.worlds.world import DiskFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

@@ -7,9 +7,9 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
-from lockstep_lab import output, python, simulated
+from simulator_lab import output, python, simulated
 
-from cluster.worlds.lockstep.system_calls import NUMBERS
+from cluster.worlds.hosts.simulator.system_calls import NUMBERS
 
 TOOLS = """
 import ctypes, errno, mmap, os, resource, shutil, subprocess, uuid

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from cluster.reference.node.config import NodeConfig
-from cluster.worlds.docker.cleanup import HARNESS
-from cluster.worlds.docker.daemon import connect, require_host
-from cluster.worlds.docker.image import node_image
-from cluster.worlds.docker.world import DockerOptions, DockerWorld
 from cluster.worlds.errors import WorldMissing
+from cluster.worlds.hosts.docker.cleanup import HARNESS
+from cluster.worlds.hosts.docker.daemon import connect, require_host
+from cluster.worlds.reference.docker.image import node_image
+from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
 
 
 @cache

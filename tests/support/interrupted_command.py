@@ -11,8 +11,8 @@ import threading
 import time
 from pathlib import Path
 
-from cluster.worlds.process.world import ProcessWorld
-from cluster.worlds.sim.world import SimWorld
+from cluster.worlds.reference.processes.world import ProcessWorld
+from cluster.worlds.reference.simulator.world import SimWorld
 from cluster.worlds.system.world import SystemWorld
 from commands.campaign.run import stages
 from commands.cli.__main__ import main

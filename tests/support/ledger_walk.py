@@ -6,7 +6,7 @@ from cluster.reference.encryption.identity import full_node_id
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
 from cluster.requests import CrashOrder, Request
-from harness.checkers.durability.disk_ledgers import LedgerChecker
+from harness.checkers.reference.durability.disk_ledgers import LedgerChecker
 
 MS = 1_000_000
 SECOND = 1000 * MS

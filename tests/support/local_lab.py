@@ -14,7 +14,7 @@ from cluster.reference.encryption.payloads import Registration
 from cluster.reference.machine.entries import encode_registration_payload
 from cluster.reference.node.config import NodeConfig
 from cluster.requests import Reply, Request
-from cluster.worlds.local.world import LocalOptions, LocalWorld
+from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 
 MS = 1_000_000
 SECOND = 1000 * MS

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Self
 
-from cluster.worlds.host.network import NodeInterface
+from cluster.worlds.network.faults import NodeInterface
 
 CLONE_NEWNET = 0x40000000
 CLIENT = "c1"

@@ -11,7 +11,7 @@ from pathlib import Path
 from descriptors import closing_files_below
 
 from cluster.reference.storage.mounted_disk import MountedDisk
-from cluster.worlds.host.power_disk.power_disk import PowerDisk
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
 
 __all__ = ["MountedHost", "mounted_disk", "sync_directory"]
 

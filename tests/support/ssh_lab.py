@@ -17,13 +17,13 @@ from typing import Any
 import pytest
 
 from cluster.reference.node.config import NodeConfig
-from cluster.worlds.docker.cleanup import labels, remove_leftovers, this_harness
-from cluster.worlds.docker.daemon import connect, require_host
-from cluster.worlds.docker.image import host_image
-from cluster.worlds.docker.network import make_network
 from cluster.worlds.errors import WorldMissing
-from cluster.worlds.ssh.addresses import SshAccess
-from cluster.worlds.ssh.world import SshOptions, SshWorld
+from cluster.worlds.hosts.docker.cleanup import labels, remove_leftovers, this_harness
+from cluster.worlds.hosts.docker.daemon import connect, require_host
+from cluster.worlds.hosts.docker.network import make_network
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.reference.docker.image import host_image
+from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 
 COUNT = 4
 PLAIN = "plain"

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from cluster.worlds.sim.kernel import Kernel, SimMailbox
+from cluster.worlds.reference.simulator.kernel import Kernel, SimMailbox
 from harness.history.operation import Operation
 
 

@@ -20,8 +20,8 @@ import ssh_lab
 from cluster.reference.machine.components import Components
 from cluster.reference.node.config import NodeConfig
 from cluster.requests import Request
-from cluster.worlds.local.world import LocalOptions, LocalWorld
-from cluster.worlds.sim.world import SimOptions, SimWorld
+from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
+from cluster.worlds.reference.simulator.world import SimOptions, SimWorld
 from cluster.worlds.tape import Tape
 from nemesis.targets import leader_of
 from workloads.leader_client import LeaderConnection

@@ -1,6 +1,6 @@
 """`MountedDisk`: a `Disk` on a file system that can simulate power losses.
 
-The file system is `cluster.worlds.host.power_disk`. It tracks itself what is durable, for all
+The file system is `cluster.worlds.disks.mounted`. It tracks itself what is durable, for all
 programs that use it. `cluster.mount_protocol` has its interface.
 """
 

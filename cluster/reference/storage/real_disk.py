@@ -14,15 +14,9 @@ import os
 from pathlib import Path
 from typing import NoReturn
 
-from cluster.power_loss import Below
+from cluster.power_loss import UNDO_DIRECTORY, Below
 from cluster.reference.storage.disk import DiskFault, DiskFull, File, Lines, Lock, LockHeld
-from cluster.reference.storage.undo_file import (
-    UNDO_DIRECTORY,
-    DirectoryChange,
-    UndoFile,
-    inodes_below,
-    roll_back,
-)
+from cluster.reference.storage.undo_file import DirectoryChange, UndoFile, inodes_below, roll_back
 from cluster.reference.storage.unsynced import TrackedFile, Unsynced
 
 

@@ -25,9 +25,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from cluster.power_loss import Below, Change, Undo, surviving_content, surviving_entries
+from cluster.power_loss import (
+    UNDO_DIRECTORY,
+    Below,
+    Change,
+    Undo,
+    surviving_content,
+    surviving_entries,
+)
 
-UNDO_DIRECTORY = ".undo"
 _LOG_BYTES_MAX = 8 << 20
 """Size at which the log is rewritten without obsolete records."""
 

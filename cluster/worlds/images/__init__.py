@@ -7,8 +7,8 @@ programs are not copied there: they are most of an image, and are mounted from t
 `cache`       the files of each image, unpacked once
 `installed`   which of them are installed programs
 `node_files`  fills the disk of a node, and says what is mounted into it
-`entering`    makes that disk the root folder of a process, and becomes the image's user
 ============  ==============================================================================
 
 `command_files` finds the test commands among the files of an image.
+`cluster.worlds.linux.entering` makes the disk the root folder of a process.
 """

@@ -25,8 +25,8 @@ from cluster.systems.compose.deployment import Container
 from cluster.systems.compose.engine import IMAGE_S, output_of
 from cluster.user_cache import cache_folder
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.host.archives import unpack
 from cluster.worlds.images.installed import installed_parts
+from cluster.worlds.linux.archives import unpack
 
 BYTES_MAX = 10_000_000_000
 """Above this size the images go that were not used for the longest time."""

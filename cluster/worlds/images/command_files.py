@@ -8,7 +8,7 @@ from functools import partial
 from cluster.systems.compose.antithesis import FOLDER, HELPER, with_commands
 from cluster.systems.compose.deployment import Container, Deployment
 from cluster.worlds.images.cache import images_for
-from cluster.worlds.images.entering import without_links
+from cluster.worlds.linux.entering import without_links
 
 
 def with_test_commands(deployment: Deployment) -> Deployment:

@@ -25,11 +25,11 @@ from cluster.systems.compose.host_files import is_stored
 from cluster.worlds.assertion_writes import MOUNTED_FILE
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.cache import Image
-from cluster.worlds.images.entering import below, without_links
 from cluster.worlds.images.resolver import RESOLV_CONF
+from cluster.worlds.linux.entering import below, without_links
 
 if TYPE_CHECKING:
-    from cluster.worlds.images.entering import Entry
+    from cluster.worlds.linux.entering import Entry
 
 FILLED = ".dockerenv"
 """Programs tell by this file that they are in a container. It is the last that a disk is filled

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, take_record
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
 from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.host.power_disk.power_disk import PowerDisk
 
 
 class ClientAssertions:

@@ -16,7 +16,7 @@ from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_VARIABLE
 from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.log_excerpt import quoted_log
-from cluster.worlds.process.node import error_in
+from cluster.worlds.log_tail import error_in
 from cluster.worlds.system.node import NodeSlot
 
 LOG = "commands.log"

@@ -13,7 +13,7 @@ from cluster.systems.compose.left_out import how_to_leave_out
 from cluster.systems.services import has_client
 from cluster.systems.system import System
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.images.entering import has_many_users
+from cluster.worlds.linux.entering import has_many_users
 from cluster.worlds.log_excerpt import quoted_log
 from cluster.worlds.system import readiness
 from cluster.worlds.system.node import NodeSlot

@@ -9,8 +9,7 @@ from itertools import pairwise
 
 from cluster.effects import Effects
 from cluster.trace import Event, Fault, Stopped
-from cluster.worlds.isolated.program_host import ProgramHost
-from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.node import NodeSlot
 
 DISK_ERRORS = ("disk-eio", "disk-full", "disk-small")
@@ -24,8 +23,7 @@ class EffectWatch:
         self.of: defaultdict[str, Effects] = defaultdict(Effects)
         self.complete: dict[str, Effects] = {}
         """Those of all nodes, after `end`."""
-        self._here: dict[str, ProgramHost] = {}
-        """The hosts whose disks are on this machine."""
+        self._here: dict[str, HostOnThisMachine] = {}
         self._syncs_before: dict[str, int] = {}
         """Of the nodes whose files are watched. Those of a compose file have no folder."""
         self._failing: defaultdict[str, list[tuple[str, int]]] = defaultdict(list)
@@ -34,7 +32,7 @@ class EffectWatch:
     async def begin(self) -> None:
         """Note the state before the load."""
         for node, slot in self._slots.items():
-            if isinstance(slot.host, ProgramHost):
+            if isinstance(slot.host, HostOnThisMachine):
                 self._here[node] = slot.host
                 if slot.container is None:
                     self._syncs_before[node] = slot.host.disk.status().syncs

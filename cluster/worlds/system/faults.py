@@ -16,9 +16,9 @@ from cluster.systems.compose.deployment import containers_of
 from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.systems.system import System
 from cluster.worlds.damage import require_stopped
+from cluster.worlds.disks.data_directories import DataDirectories
 from cluster.worlds.message_points import MessageKind, MessageWatch
-from cluster.worlds.process.data_directories import DataDirectories
-from cluster.worlds.process.event_loop import is_set_within
+from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
 from cluster.worlds.system.processes import NodeProcesses

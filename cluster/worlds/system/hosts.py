@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
+from cluster.effects import Written
 from cluster.node_names import OWN
 from cluster.worlds.assertion_writes import Write
-from cluster.worlds.host.power_disk.messages import LostWork
+from cluster.worlds.disks.mounted.messages import LostWork
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
 from cluster.worlds.world import DiskCrash, DiskFault, Limits
 
 
@@ -108,6 +110,19 @@ class SystemHost(Protocol):
         """Fsync every file and directory once."""
 
 
+@runtime_checkable
+class HostOnThisMachine(Protocol):
+    """What a `SystemHost` also offers if its disk is on this machine."""
+
+    disk: PowerDisk
+
+    async def watch_files(self) -> None:
+        """Note the files on the disk and beside it."""
+
+    async def written_files(self) -> Written:
+        """Return where the programs have written since."""
+
+
 class SystemHosts(Protocol):
     """The places of all nodes, and their network."""
 
@@ -115,7 +130,7 @@ class SystemHosts(Protocol):
 
     @property
     def network(self) -> Any:
-        """The faults of the network (`cluster.worlds.host.network.HostNetwork`)."""
+        """The faults of the network (`cluster.worlds.network.faults.HostNetwork`)."""
 
     def command(self, command: Sequence[str], install: str) -> list[str]:
         """Return `command` as the hosts start it.

@@ -14,7 +14,7 @@ from typing import Any
 
 from cluster.systems.system import System
 from cluster.worlds.damage import DamageImpossible
-from cluster.worlds.process.event_loop import is_set_within
+from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.system import readiness
 from cluster.worlds.system.faults import HostFaults
 from cluster.worlds.system.hosts import SystemHosts

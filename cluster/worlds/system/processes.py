@@ -21,9 +21,9 @@ from cluster.systems.system import Node, Service, System
 from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost, ZerosLeft
 from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.errors import UNKNOWN_EXIT, unknown_exit
-from cluster.worlds.isolated.first import LEFT_RUNNING
-from cluster.worlds.process.node import error_in, log_tail
-from cluster.worlds.process.timeline import WallTimeline
+from cluster.worlds.linux.left_running import LEFT_RUNNING
+from cluster.worlds.log_tail import error_in, log_tail
+from cluster.worlds.real_time.timeline import WallTimeline
 from cluster.worlds.system import readiness
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.effect_watch import EffectWatch

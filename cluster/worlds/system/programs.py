@@ -15,7 +15,7 @@ from weakref import WeakKeyDictionary
 from cluster.systems.services import services_of
 from cluster.systems.system import Node, Service, System
 from cluster.worlds.errors import SystemMistake, WorldFailed, WorldMissing
-from cluster.worlds.host import programs
+from cluster.worlds.linux import programs
 
 _SHELLS = ("sh", "bash")
 """Programs that start the program of a system."""

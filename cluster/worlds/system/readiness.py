@@ -12,9 +12,9 @@ from cluster.systems.services import has_client, is_worker
 from cluster.systems.system import System
 from cluster.trace import Event, Fault
 from cluster.worlds.errors import SystemMistake, WorldFailed
-from cluster.worlds.isolated.first import LEFT_RUNNING
+from cluster.worlds.linux.left_running import LEFT_RUNNING
 from cluster.worlds.log_excerpt import log_excerpt, quoted_log
-from cluster.worlds.process.node import log_tail
+from cluster.worlds.log_tail import log_tail
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.declared_ports import NO_REPLY, why_silent
 from cluster.worlds.system.node import NodeSlot

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
 from cluster.systems.system import Node
-from cluster.worlds.host.programs import LocalRunner
+from cluster.worlds.linux.programs import LocalRunner
 
 _READ_BYTES = 1 << 16
 

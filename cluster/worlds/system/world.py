@@ -30,7 +30,7 @@ from cluster.trace import Fault, Stopped
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed, unknown_exit
 from cluster.worlds.masked_folder import RunSecrets
-from cluster.worlds.process.event_loop import ending_nodes
+from cluster.worlds.real_time.event_loop import ending_nodes
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.system import readiness
 from cluster.worlds.system.abilities import abilities

@@ -15,14 +15,19 @@ from cluster.systems.catalogue import SHIPPED
 from cluster.systems.missing_library import install_command
 from cluster.systems.named_libraries import CLIENTS
 from cluster.systems.optional_libraries import can_fetch, is_installed
-from cluster.worlds.docker.base import OFFICIAL
-from cluster.worlds.docker.daemon import connect, daemon_socket, require_daemon_here, require_host
-from cluster.worlds.docker.image import present_image
+from cluster.worlds.disks.loop_disk import require_loop_disks
+from cluster.worlds.disks.mounted.power_disk import PowerDisk, require_mount
 from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.host.loop_disk import require_loop_disks
-from cluster.worlds.host.power_disk.power_disk import PowerDisk, require_mount
-from cluster.worlds.isolated.unprivileged import try_isolation
-from cluster.worlds.ssh.agent_pool import examine
+from cluster.worlds.hosts.docker.base import OFFICIAL
+from cluster.worlds.hosts.docker.daemon import (
+    connect,
+    daemon_socket,
+    require_daemon_here,
+    require_host,
+)
+from cluster.worlds.hosts.namespaces.unprivileged import try_isolation
+from cluster.worlds.hosts.ssh.agent_pool import examine
+from cluster.worlds.reference.docker.image import present_image
 from cluster.worlds.system.programs import which
 from commands.campaign.extras import require
 from commands.campaign.run.places import reach_from_environment
@@ -113,10 +118,10 @@ def mounted_disks(folder: Path) -> str:
             try_isolation()
         except WorldMissing:
             raise missing from None
-        from cluster.worlds.lockstep import linux  # noqa: PLC0415 - needs Linux
+        from cluster.worlds.linux import abi  # noqa: PLC0415 - needs Linux
 
-        linux.stand_for(0, 0)
-        linux.call("unshare", linux.NEW_MOUNTS)
+        abi.stand_for(0, 0)
+        abi.call("unshare", abi.NEW_MOUNTS)
         _cut_power(folder)
         return f"for your own programs and the main job, but not with -o disk=mounted: {missing}"
     _cut_power(folder)

@@ -20,7 +20,7 @@ from typing import Final
 import msgspec
 
 from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.host.orphans import adopt_orphans, children, kill_children
+from cluster.worlds.linux.orphans import adopt_orphans, children, kill_children
 from cluster.worlds.platforms import linux_obstacle
 from commands.campaign.run.cleanup import clean_up_killed_runs
 from harness.errors import HarnessError

@@ -18,8 +18,8 @@ import tomli_w
 
 from cluster.systems.compose.engine import NO_PULL, compose_command
 from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.host.programs import module_path
-from cluster.worlds.isolated.unprivileged import require_isolation
+from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from cluster.worlds.linux.programs import module_path
 from cluster.worlds.platforms import require_simulator
 from commands.campaign.doctor.probe_image import COMMAND, probe_image
 from commands.campaign.doctor.probe_process import GRACE_S
@@ -51,7 +51,7 @@ def server_in_real_time(folder: Path) -> str:
 def server_in_simulation(folder: Path) -> str:
     """Run a system in the world ``sim``."""
     _require_simulation()
-    from cluster.worlds.lockstep.clock_page import why_runs_may_differ  # noqa: PLC0415 - needs Linux
+    from cluster.worlds.hosts.simulator.clock_page import why_runs_may_differ  # noqa: PLC0415 - needs Linux
 
     _run_server(folder, "system.py", "sim")
     return "; ".join(filter(None, ["--system FILE --world sim", why_runs_may_differ()]))
@@ -91,7 +91,7 @@ def library(folder: Path) -> str:
 
 def _require_simulation() -> None:
     require_simulator()
-    from cluster.worlds.lockstep.simulator import try_simulator  # noqa: PLC0415 - needs Linux
+    from cluster.worlds.hosts.simulator.simulator import try_simulator  # noqa: PLC0415 - needs Linux
 
     try_simulator()
 

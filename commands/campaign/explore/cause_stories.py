@@ -7,9 +7,9 @@ import re
 from collections.abc import Hashable, Sequence
 
 from cluster.ledger import legible
-from cluster.worlds.host.crash_images.losses import CrashState, image_of, needs_zeros
-from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.host.recording.operations import SHIFTS, SYNCS, UNSEEN, Operation
+from cluster.worlds.disks.crash_images.losses import CrashState, image_of, needs_zeros
+from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from cluster.worlds.disks.recording.operations import SHIFTS, SYNCS, UNSEEN, Operation
 from commands.campaign.explore.callers import Callers, function_of
 from commands.campaign.explore.causes import Reduced
 from commands.campaign.explore.symptom import Symptom

@@ -13,7 +13,7 @@ from itertools import takewhile
 import msgspec
 from msgspec.structs import replace
 
-from cluster.worlds.host.crash_images.losses import CrashState, image_of, needs_zeros
+from cluster.worlds.disks.crash_images.losses import CrashState, image_of, needs_zeros
 from commands.campaign.explore.checked_states import CheckedStates
 from commands.campaign.explore.crash_states import crash_points
 from commands.campaign.explore.symptom import Symptom

@@ -23,7 +23,7 @@ from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.crash_points import FAILURE_POINTS
 from cluster.reference.raft.messages import Message
 from cluster.reference.storage.sim_disk import SimDisk
-from cluster.worlds.sim.observed_world import ObservedWorld
+from cluster.worlds.reference.simulator.observed_world import ObservedWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate, simulate_plan

@@ -3,10 +3,10 @@ check each.
 
 A seed is run once. At the 1st, 2nd, 4th, 8th ... pass of each crash point of each node, counted
 anew after each cutover of data keys, a `DiskCapture` is taken: the disk, its unsynced writes, and
-what the node has promised to others. `cluster.worlds.sim.disk_images` lists the possible images. A
-node with the same components starts alone on each, is killed and starts again, and
-`harness.checkers.durability.disk_images` checks what it recovered. The result says what was covered
-and what was not.
+what the node has promised to others. `cluster.worlds.reference.simulator.disk_images` lists the
+possible images. A node with the same components starts alone on each, is killed and starts again,
+and `harness.checkers.reference.durability.disk_images` checks what it recovered. The result says
+what was covered and what was not.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ from cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
 from cluster.reference.node.dump import dump_disk
 from cluster.reference.raft.messages import Message
 from cluster.reference.storage.sim_disk import SimDisk
-from cluster.worlds.sim.disk_images import PowerLossImage, legal_images
-from cluster.worlds.sim.observed_world import ObservedWorld
-from cluster.worlds.sim.recovery_check import check_recovery
+from cluster.worlds.reference.simulator.disk_images import PowerLossImage, legal_images
+from cluster.worlds.reference.simulator.observed_world import ObservedWorld
+from cluster.worlds.reference.simulator.recovery_check import check_recovery
 from cluster.worlds.tape import Tape
 from commands.campaign.explore.promises import Promises
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate_plan
-from harness.checkers.durability.disk_images import (
+from harness.checkers.reference.durability.disk_images import (
     AcknowledgedState,
     CheckedImage,
     ImageChecker,

@@ -19,15 +19,15 @@ import msgspec
 
 from cluster.ledger import legible
 from cluster.systems.system import System
+from cluster.worlds.disks.crash_images.image_files import opened_disk, write_image
+from cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from cluster.worlds.disks.mounted.power_disk import NameRule
+from cluster.worlds.disks.recording.operations import UNSEEN, Recording
+from cluster.worlds.disks.recording.source_lines import SourceLines
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.host.crash_images.image_files import opened_disk, write_image
-from cluster.worlds.host.crash_images.losses import CrashState, image_of
-from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.host.power_disk.power_disk import NameRule
-from cluster.worlds.host.recording.operations import UNSEEN, Recording
-from cluster.worlds.host.recording.source_lines import SourceLines
-from cluster.worlds.isolated.hosts import IsolatedHosts
-from cluster.worlds.process.blocking_work import BlockingWork
+from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from cluster.worlds.real_time.blocking_work import BlockingWork
 from cluster.worlds.system.client_programs import end_clients
 from cluster.worlds.world import DiskCrash
 from commands.campaign.explore.callers import Callers

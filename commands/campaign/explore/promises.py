@@ -1,8 +1,8 @@
 """Record what each node has promised to others, from its messages and its trace events.
 
 A message that promises something (a vote, an acknowledgement) counts from the moment it is sent,
-whether or not the node has written anything. `harness.checkers.durability.disk_images` checks the
-promises.
+whether or not the node has written anything. `harness.checkers.reference.durability.disk_images`
+checks the promises.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.checkers.durability.disk_images import AcknowledgedState
-from harness.checkers.registry.reference_model import RowKey
+from harness.checkers.reference.durability.disk_images import AcknowledgedState
+from harness.checkers.reference.registry.reference_model import RowKey
 
 _PROMISING = (AppendReply, HeartbeatReply, SnapshotReply, VoteReply, VoteRequest)
 _ROW_WRITTEN = ("insert", "advance")

@@ -14,15 +14,15 @@ import msgspec
 
 from cluster.systems.system import Node, System
 from cluster.telling_line import is_error, without_particulars
+from cluster.worlds.disks.crash_images.image_files import write_image
+from cluster.worlds.disks.crash_images.losses import Image
+from cluster.worlds.disks.recording.operations import Recording
+from cluster.worlds.disks.recording.outside import OutsideRecorder, with_outputs
+from cluster.worlds.disks.recording.stacks import python_environment
 from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.host.crash_images.image_files import write_image
-from cluster.worlds.host.crash_images.losses import Image
-from cluster.worlds.host.recording.operations import Recording
-from cluster.worlds.host.recording.outside import OutsideRecorder, with_outputs
-from cluster.worlds.host.recording.stacks import python_environment
-from cluster.worlds.isolated.host import IsolatedHost
+from cluster.worlds.hosts.namespaces.host import IsolatedHost
 from cluster.worlds.log_excerpt import log_excerpt
-from cluster.worlds.process.node import error_in, log_tail
+from cluster.worlds.log_tail import error_in, log_tail
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
 from cluster.worlds.system.programs import command_of, find_program

@@ -1,6 +1,6 @@
 """Which folders of a simulated run are elsewhere for its replay.
 
-`cluster.worlds.lockstep.moved_folders` shows them to the nodes where they were.
+`cluster.worlds.hosts.simulator.moved_folders` shows them to the nodes where they were.
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ import sys
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from cluster.worlds.lockstep.fixed_world import TEMPORARY
-from cluster.worlds.lockstep.moved_folders import Move, renamed
+from cluster.worlds.hosts.simulator.fixed_world import TEMPORARY
+from cluster.worlds.hosts.simulator.moved_folders import Move, renamed
 from commands.campaign.project.copies import ProgramCopy
 from commands.campaign.project.files import OUR_PARTS, REPRISE
 from commands.campaign.project.systems import is_file

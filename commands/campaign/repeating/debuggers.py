@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.ledger import legible
-from cluster.worlds.lockstep.fixed_world import RUN
+from cluster.worlds.hosts.simulator.fixed_world import RUN
 
 _PYTHON = re.compile(r"/(lib)?python\d[\d.]*[a-z]?(\.so[\d.]*)?$", re.MULTILINE)
 _SHELLS = ("sh", "ash", "bash", "dash", "zsh", "busybox")

@@ -8,7 +8,7 @@ from typing import Any, Literal, Protocol
 
 import msgspec
 
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.project.copies import ProgramCopy
 from commands.campaign.shrink.exact import describe_shrunk
 from commands.campaign.shrink.result_folder import ShrunkFolder

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from cluster.worlds.lockstep.server import Ending
+from cluster.worlds.hosts.simulator.server import Ending
 from commands.campaign.project.moves import moves_since
 from commands.campaign.repeating.debuggers import debugger_lines, stopped_processes
 from commands.campaign.repeating.exact_repeats import stored_scenario

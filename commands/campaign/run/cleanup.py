@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from cluster.worlds.docker.cleanup import remove_leftovers
-from cluster.worlds.docker.daemon import connect
-from cluster.worlds.docker.stale_rules import remove_stale_rules
-from cluster.worlds.host.power_disk.power_disk import remove_stale, unmount_stale
-from cluster.worlds.host.repair_journal import repair
-from cluster.worlds.local.cleanup import end_leftovers, lists_directory, runtime_directory
+from cluster.worlds.disks.mounted.power_disk import remove_stale, unmount_stale
+from cluster.worlds.hosts.docker.cleanup import remove_leftovers
+from cluster.worlds.hosts.docker.daemon import connect
+from cluster.worlds.hosts.docker.stale_rules import remove_stale_rules
+from cluster.worlds.linux.cleanup import end_leftovers, lists_directory, runtime_directory
+from cluster.worlds.linux.repair_journal import repair
 
 
 def clean_up_killed_runs(*, containers: bool) -> list[str]:

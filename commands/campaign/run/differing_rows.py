@@ -30,7 +30,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate_plan
-from harness.checkers.raft.committed_log import GroupLog, committed_logs, kv_requests
+from harness.checkers.reference.raft.committed_log import GroupLog, committed_logs, kv_requests
 from harness.run_keys import revealed
 from harness.run_result import CheckerResult
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from cluster.node_names import OWN
 from cluster.systems.services import make_services
 from cluster.systems.system import Service, System
-from cluster.worlds.docker.system_image import ImageSource
+from cluster.worlds.hosts.docker.system_image import ImageSource
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 

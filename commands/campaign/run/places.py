@@ -18,22 +18,22 @@ from cluster.node_names import OWN
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import all_nodes
 from cluster.systems.system import System
-from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host
-from cluster.worlds.docker.image import node_image
-from cluster.worlds.docker.system_hosts import ContainerHosts
-from cluster.worlds.docker.system_image import ImageSource, system_image
-from cluster.worlds.docker.world import DockerOptions, DockerWorld
 from cluster.worlds.errors import WorldMissing
-from cluster.worlds.isolated.hosts import IsolatedHosts
-from cluster.worlds.isolated.unprivileged import require_isolation
-from cluster.worlds.local.world import LocalOptions, LocalWorld
+from cluster.worlds.hosts.docker.daemon import connect, require_daemon_here, require_host
+from cluster.worlds.hosts.docker.system_hosts import ContainerHosts
+from cluster.worlds.hosts.docker.system_image import ImageSource, system_image
+from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from cluster.worlds.hosts.ssh.abilities import CHECKS
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.agent_pool import examine, link_fault_obstacle
+from cluster.worlds.hosts.ssh.system_hosts import RemoteHosts
 from cluster.worlds.platforms import require_linux
-from cluster.worlds.process.world import ProcessWorld
-from cluster.worlds.ssh.abilities import CHECKS
-from cluster.worlds.ssh.addresses import SshAccess
-from cluster.worlds.ssh.agent_pool import examine, link_fault_obstacle
-from cluster.worlds.ssh.system_hosts import RemoteHosts
-from cluster.worlds.ssh.world import SshOptions, SshWorld
+from cluster.worlds.reference.docker.image import node_image
+from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
+from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
+from cluster.worlds.reference.processes.world import ProcessWorld
+from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 from cluster.worlds.system.hosts import SystemHosts
 from commands.campaign.run.cleanup import clean_up_killed_runs
 from commands.campaign.run.guarantees import prefers_mounted_disks
@@ -65,7 +65,7 @@ class Needs(msgspec.Struct, frozen=True, kw_only=True):
     message.
     """
     abilities: frozenset[str]
-    """What else hosts must have (`cluster.worlds.ssh.abilities`)."""
+    """What else hosts must have (`cluster.worlds.hosts.ssh.abilities`)."""
     root: bool = False
 
 

@@ -17,8 +17,8 @@ import msgspec
 from cluster.reference.bugs.catalogue import node_parts
 from cluster.reference.machine.components import Components
 from cluster.reference.node.config import NodeConfig
-from cluster.worlds.sim.network import LinkModel
-from cluster.worlds.sim.world import SimOptions
+from cluster.worlds.reference.simulator.network import LinkModel
+from cluster.worlds.reference.simulator.world import SimOptions
 from cluster.worlds.tape import Stream, Tape
 from commands.campaign.run.options import check_options
 from commands.campaign.run.shared_plan import (

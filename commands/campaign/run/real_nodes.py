@@ -9,14 +9,14 @@ from functools import partial
 from typing import Any
 
 from cluster.entry_writes import writes_in
-from cluster.worlds.process.log_watch import LogWatch
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.real_time.log_watch import LogWatch
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished, final_state, judge_run
 from commands.campaign.run.places import make_world
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.world_errors import world_errors
-from harness.checkers.raft.invariants import RaftChecker
+from harness.checkers.reference.raft.invariants import RaftChecker
 from harness.generator import SECOND_NS
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.worlds.host.power_disk.power_disk import require_mount
+from cluster.worlds.disks.mounted.power_disk import require_mount
 from cluster.worlds.tape import Tape
 from commands.campaign.extras import fetch_for_scenario
 from commands.campaign.run.options import check_options

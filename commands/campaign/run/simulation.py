@@ -12,15 +12,15 @@ import msgspec
 
 from cluster.reference.storage.vfs import seed_sqlite_randomness
 from cluster.trace import Event
-from cluster.worlds.sim.livelock import Livelock
-from cluster.worlds.sim.world import SimWorld
+from cluster.worlds.reference.simulator.livelock import Livelock
+from cluster.worlds.reference.simulator.world import SimWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.run.cutting_off import OutOfTime, for_safety, is_cut
 from commands.campaign.run.outcome import Finished, final_state, judge_run
 from commands.campaign.run.plan import Plan, make_plan
 from commands.campaign.run.stages import report_simulated
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.raft.invariants import RaftInvariants
+from harness.checkers.reference.raft.invariants import RaftInvariants
 from harness.checkers.run.livelock import LivelockFound
 from harness.history.journal import Journal
 from harness.history.operation import Operation

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from cluster.command_name import REPRISE
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.run.differing_rows import with_differing_rows
 from commands.campaign.run.outcome import Finished, store_run
 from harness.run_result import Summary

@@ -36,7 +36,7 @@ _ROOT: Final = Path(__file__).resolve().parents[3]
 
 _PASSED_THROUGH: Final = (
     "cluster/worlds/tape.py",
-    "cluster/worlds/sim/recorder.py",
+    "cluster/worlds/reference/simulator/recorder.py",
     "commands/campaign/search/determinism_check.py",
 )
 """Files that pass draws and events on; the caller of their code is the place that matters."""

@@ -22,7 +22,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.worlds.host.archives import unpack
+from cluster.worlds.linux.archives import unpack
 from commands.campaign.run.cutting_off import OutOfTime, cutting_off, give_up_at
 from commands.campaign.run.evidence import ERROR_FILE, keeping_evidence
 from commands.campaign.run.interrupts import interruptible

@@ -14,7 +14,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from cluster.trace import Event, WorkLost, ZerosLeft
-from cluster.worlds.host.power_disk.backing import Losable
+from cluster.worlds.disks.mounted.backing import Losable
 from commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from commands.campaign.systems.simulation import simulate_system
 from harness.checkers.run.circumstances import UNSYNCED

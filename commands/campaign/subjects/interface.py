@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Protocol
 
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.repeating.interface import Repeating
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import PLACES, Needs, Say, ignore

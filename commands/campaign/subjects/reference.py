@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
 from commands.campaign.repeating.reference import ReferenceRepeating
 from commands.campaign.run.guarantees import standing_alone, with_gaps

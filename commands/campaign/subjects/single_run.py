@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from threading import Timer
 
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.extras import fetch_compiler
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.interrupts import interruptible

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from cluster.systems.placeholders import NAMES
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.extras import fetch_for_scenario
 from commands.campaign.project.systems import absolute_paths, load_system, load_system_of
 from commands.campaign.repeating.system import SystemRepeating
@@ -45,7 +45,8 @@ _LINKS: Final = {
     "limits": "limits",
     "link-faults": "link-faults",
 }
-"""What a fault needs -> what the agent on a host calls it (`cluster.worlds.ssh.abilities`)."""
+"""What a fault needs -> what the agent on a host calls it (`cluster.worlds.hosts.ssh.abilities`).
+"""
 
 
 class SystemUnderTest(Subject):

@@ -21,8 +21,8 @@ from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import all_nodes, methods_at, stores_of
 from cluster.systems.system import Node, System
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.isolated.hosts import IsolatedHosts
-from cluster.worlds.isolated.namespaces import bridge_for
+from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from cluster.worlds.hosts.namespaces.namespaces import bridge_for
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.system.leadership import names_of

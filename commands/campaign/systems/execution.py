@@ -25,11 +25,11 @@ from cluster.systems.services import (
     without_a_leader,
 )
 from cluster.systems.system import System, changes_members
-from cluster.worlds.docker.compose_host import limit_of_power_losses
-from cluster.worlds.isolated.unprivileged import try_isolation
+from cluster.worlds.hosts.docker.compose_host import limit_of_power_losses
+from cluster.worlds.hosts.namespaces.unprivileged import try_isolation
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.platforms import require_simulator
-from cluster.worlds.process.log_watch import LogWatch
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.real_time.log_watch import LogWatch
 from cluster.worlds.system.programs import find_program
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
@@ -133,7 +133,7 @@ def try_system(scenario: Scenario) -> None:
     if kind.version and kind.install:  # perhaps only its image has the program
         find_program(kind.version, kind.install)
     if scenario.simulated:
-        from cluster.worlds.lockstep.simulator import try_simulator  # noqa: PLC0415 - needs Linux
+        from cluster.worlds.hosts.simulator.simulator import try_simulator  # noqa: PLC0415 - needs Linux
 
         try_simulator()
     else:

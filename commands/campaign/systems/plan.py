@@ -16,8 +16,8 @@ from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import all_nodes, client_nodes, kind_of, methods_at, stores_of
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
-from cluster.worlds.docker.compose_host import without_volumes
-from cluster.worlds.host.power_disk.power_disk import NameRule
+from cluster.worlds.disks.mounted.power_disk import NameRule
+from cluster.worlds.hosts.docker.compose_host import without_volumes
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Tape
 from commands.campaign.project.extensions import is_file

@@ -1,6 +1,6 @@
 """Prepare the nodes of a simulated system once for all seeds of this process.
 
-`cluster.worlds.lockstep.prepared` says why that is a simulation of its own.
+`cluster.worlds.hosts.simulator.prepared` says why that is a simulation of its own.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from contextlib import suppress
 import msgspec
 
 from cluster.systems.system import System
-from cluster.worlds.lockstep.moved_folders import Move
-from cluster.worlds.lockstep.prepared import Archive
-from cluster.worlds.lockstep.server import Ending
+from cluster.worlds.hosts.simulator.moved_folders import Move
+from cluster.worlds.hosts.simulator.prepared import Archive
+from cluster.worlds.hosts.simulator.server import Ending
 from commands.campaign.project.systems import load_system_of
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
 from harness.scenario import Scenario, dump_scenario

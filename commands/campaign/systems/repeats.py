@@ -22,7 +22,7 @@ from typing import Any
 import msgspec
 
 from cluster.command_name import CALLED
-from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.project.copies import ProgramCopy, choose_copy
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.outcome import Finished

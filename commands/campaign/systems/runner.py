@@ -1,8 +1,8 @@
 """The runner of a simulated system: its first guest, with the world, the clients and the faults.
 
-`commands.campaign.systems.simulation` starts this module as a `cluster.worlds.lockstep.server`. It
-sends a `Task`, and gets what was `Observed` or an error back. Arguments name modules that are
-loaded once for all runs.
+`commands.campaign.systems.simulation` starts this module as a
+`cluster.worlds.hosts.simulator.server`. It sends a `Task`, and gets what was `Observed` or an error
+back. Arguments name modules that are loaded once for all runs.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from cluster.systems.compose.deployment import Deployment, containers_of
 from cluster.systems.compose.loading import use_only
 from cluster.systems.optional_libraries import forbid_fetching
 from cluster.systems.services import all_nodes
-from cluster.worlds.lockstep.fixed_world import RUN
-from cluster.worlds.lockstep.hosts import SUPERVISOR, SimulatedHosts
-from cluster.worlds.lockstep.linux import CUT_SIGNAL
-from cluster.worlds.lockstep.server import serve
-from cluster.worlds.lockstep.world import SimulatedWorld
+from cluster.worlds.hosts.simulator.fixed_world import RUN
+from cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
+from cluster.worlds.hosts.simulator.server import serve
+from cluster.worlds.hosts.simulator.world import SimulatedWorld
+from cluster.worlds.linux.abi import CUT_SIGNAL
 from cluster.worlds.tape import Tape
 from commands.campaign.project.extensions import add_project, installed_in, reload
 from commands.campaign.project.systems import load_system_of

@@ -22,8 +22,8 @@ from cluster.systems.services import (
 )
 from cluster.systems.system import Service, System
 from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.circumstances import WithCircumstances
+from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.checkers.traits import traits_of
 from harness.errors import UserMistake
 from harness.scenario import FaultEntry, Scenario

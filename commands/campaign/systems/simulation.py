@@ -1,4 +1,4 @@
-"""Run a system in simulation (`cluster.worlds.lockstep`), and judge the run outside."""
+"""Run a system in simulation (`cluster.worlds.hosts.simulator`), and judge the run outside."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ import msgspec
 from cluster.systems.compose.deployment import containers_of, deployment_in
 from cluster.systems.services import all_nodes
 from cluster.worlds.activity import ACTIVITY
+from cluster.worlds.disks.mounted.backing import Losable
 from cluster.worlds.errors import WorldMissing
-from cluster.worlds.host.power_disk.backing import Losable
+from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from cluster.worlds.hosts.simulator.call_log import first_different_call
+from cluster.worlds.hosts.simulator.clock_page import why_runs_may_differ
+from cluster.worlds.hosts.simulator.departures import blame
+from cluster.worlds.hosts.simulator.hosts import PASSED_ON
+from cluster.worlds.hosts.simulator.moved_folders import Move, renamed
+from cluster.worlds.hosts.simulator.server import Ending
+from cluster.worlds.hosts.simulator.simulator import simulate
+from cluster.worlds.hosts.simulator.supervisor import Simulation
 from cluster.worlds.images.cache import images_for
-from cluster.worlds.isolated.unprivileged import require_isolation
-from cluster.worlds.lockstep.call_log import first_different_call
-from cluster.worlds.lockstep.clock_page import why_runs_may_differ
-from cluster.worlds.lockstep.departures import blame
-from cluster.worlds.lockstep.hosts import PASSED_ON
-from cluster.worlds.lockstep.moved_folders import Move, renamed
-from cluster.worlds.lockstep.server import Ending
-from cluster.worlds.lockstep.simulator import simulate
-from cluster.worlds.lockstep.supervisor import Simulation
 from cluster.worlds.system.programs import (
     program_versions,
     report_usage,

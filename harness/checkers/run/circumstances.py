@@ -16,8 +16,8 @@ import msgspec
 from cluster.node_names import is_majority
 from cluster.trace import Event, Fault, Repaired, Stopped, WorkLost, ZerosLeft
 from harness.checkers.checker import Checker, Run, Verdict
+from harness.checkers.disk_faults import is_disk_fault, is_file_damage
 from harness.checkers.finding import Finding
-from harness.checkers.raft.replica_state import is_disk_fault, is_file_damage
 from harness.checkers.run.crash_facts import failed_stops
 from harness.checkers.traits import traits_of
 from harness.history.operation import Operation

@@ -23,8 +23,7 @@ from cluster.trace import (
     Transferred,
 )
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.raft.memberships import joined_by_change
-from harness.checkers.raft.trace_views import rare_events
+from harness.checkers.memberships import joined_by_change
 from harness.checkers.run.fault_effects import (
     TEAR,
     WITHOUT_EFFECT,
@@ -33,6 +32,7 @@ from harness.checkers.run.fault_effects import (
     idle_cuts,
     without_effect,
 )
+from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Traits
 
 _EXIT_FACTS = {

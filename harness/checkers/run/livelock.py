@@ -1,4 +1,4 @@
-"""Reports the livelock that ended a simulated run (`cluster.worlds.sim.livelock`)."""
+"""Reports the livelock that ended a simulated run of the reference cluster."""
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding

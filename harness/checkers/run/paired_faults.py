@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from cluster.trace import Event, Fault, Started, Stopped
-from harness.checkers.raft.replica_state import is_file_damage
+from harness.checkers.disk_faults import is_file_damage
 
 _KIND_OF_WORD: Final = {
     "kill": "processes",

@@ -12,9 +12,9 @@ from typing import Any
 
 from cluster.trace import Event, Fault, Repaired, Started, Stopped
 from harness.checkers.checker import Run, Verdict
+from harness.checkers.disk_faults import DISK_HEALED, is_disk_fault, is_file_damage
 from harness.checkers.evidence import capped, finding
 from harness.checkers.exits import exit_that_keeps_down, message_of
-from harness.checkers.raft.replica_state import DISK_HEALED, is_disk_fault, is_file_damage
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, Operation

@@ -13,10 +13,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.worlds.host.power_disk.backing import Backing
-from cluster.worlds.host.power_disk.device import Device
-from cluster.worlds.host.power_disk.recorder import Recorder
-from cluster.worlds.host.power_disk.volume import Volume
+from cluster.worlds.disks.mounted.backing import Backing
+from cluster.worlds.disks.mounted.device import Device
+from cluster.worlds.disks.mounted.recorder import Recorder
+from cluster.worlds.disks.mounted.volume import Volume
 
 PAGE, SECTOR = 4096, 512
 PLACES = st.builds(

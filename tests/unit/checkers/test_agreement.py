@@ -5,7 +5,7 @@ unknown.
 from checker_traces import TraceBuilder, invariants
 
 from cluster.trace import Installed, SnapshotTaken
-from harness.checkers.raft.replica_agreement import Agreement
+from harness.checkers.reference.raft.replica_agreement import Agreement
 
 
 def judged(builder: TraceBuilder, states=None):

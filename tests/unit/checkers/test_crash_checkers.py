@@ -8,13 +8,13 @@ from cluster.reference.machine.entries import encode_entry
 from cluster.reference.machine.kv_requests import KvRequest, encode_batch
 from cluster.trace import Fault, Installed, SnapshotTaken
 from harness.checkers.evidence import LastCrash
-from harness.checkers.raft.committed_log import (
+from harness.checkers.reference.raft.committed_log import (
     UNKNOWN,
     committed_logs,
     encryption_entries,
     kv_requests,
 )
-from harness.checkers.raft.restart_loop import RestartLoop
+from harness.checkers.reference.restart_loop import RestartLoop
 from harness.checkers.run.crash_facts import CrashFacts
 
 

@@ -8,7 +8,7 @@ from checker_traces import TraceBuilder, history
 from cluster.reference.machine.entries import encode_entry
 from cluster.reference.machine.kv_requests import KvRequest, encode_kv
 from harness.check.run_checker import Linearizability
-from harness.checkers.raft.log_outcomes import outcomes_from_log
+from harness.checkers.reference.raft.log_outcomes import outcomes_from_log
 
 WRITE_OF_5 = ('1 invoke write ["x",5]', '1 info write ["x",5]')
 READ_OF_5 = ('2 invoke read ["x",null]', '2 ok read ["x",5]')

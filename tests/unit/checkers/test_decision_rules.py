@@ -14,7 +14,7 @@ from cluster.trace import (
     Started,
     VoteDecided,
 )
-from harness.checkers.raft.invariants import RaftInvariants
+from harness.checkers.reference.raft.invariants import RaftInvariants
 
 LOGS = {"last_index": 5, "last_term": 1, "candidate_index": 5, "candidate_term": 1}
 

@@ -6,7 +6,7 @@ from checker_traces import TraceBuilder, history, invariants, registration
 
 from cluster.reference.encryption.registry_rows import registry_key
 from cluster.trace import FalseClaim, Fault, Installed
-from harness.checkers.durability.acknowledged import Durability
+from harness.checkers.reference.durability.acknowledged import Durability
 
 WRITE = ("0 invoke write [1,5]", "0 ok write [1,5]")
 

@@ -4,7 +4,7 @@ import pytest
 from system_runs import MS, NODES, crash, fault
 
 from cluster.effects import EFFECTS, Effects, Written
-from cluster.worlds.host.file_roles import is_diagnostic, is_named_as_no_data
+from cluster.worlds.disks.file_roles import is_diagnostic, is_named_as_no_data
 from harness.checkers.checker import Run
 from harness.checkers.run.crash_facts import CrashFacts, in_vain
 from harness.checkers.run.dead_replies import DeadReplies

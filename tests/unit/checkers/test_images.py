@@ -16,7 +16,7 @@ from cluster.reference.machine.entries import (
     encode_registration_payload,
 )
 from cluster.trace import Appended, Applied, Committed, KeysStored
-from harness.checkers.durability.disk_images import (
+from harness.checkers.reference.durability.disk_images import (
     AcknowledgedState,
     CheckedImage,
     ImageChecker,

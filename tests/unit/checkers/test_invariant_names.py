@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.host.archives import unpack
+from cluster.worlds.linux.archives import unpack
 from harness.checkers.evidence import finding
 from harness.checkers.finding_order import summary
 from harness.checkers.invariant_names import NAMES, named_cause

@@ -11,7 +11,7 @@ from cluster.reference.machine.kv_requests import KvRequest, encode_kv
 from cluster.reference.machine.row_keys import user_key
 from cluster.trace import Appended, Applied, Committed, Event, Installed, KeysStored, Started
 from harness.checkers.checker import Run
-from harness.checkers.registry.key_lifecycle import KeyLifecycle
+from harness.checkers.reference.registry.key_lifecycle import KeyLifecycle
 
 WRITES = 6
 

@@ -5,7 +5,7 @@ unsynced data.
 import zlib
 
 from cluster.ledger import LedgerRecord
-from harness.checkers.durability.expected_image import LedgerImage, compare
+from harness.checkers.reference.durability.expected_image import LedgerImage, compare
 
 
 def taken(*operations) -> LedgerImage:

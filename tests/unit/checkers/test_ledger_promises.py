@@ -8,8 +8,8 @@ from checker_traces import TraceBuilder, history
 
 from cluster.ledger import LedgerPart, LedgerRecord
 from harness.checkers.checker import Run
-from harness.checkers.durability.acknowledged import Durability
-from harness.checkers.durability.disk_ledgers import PROMISES, LedgerChecker, SyncRecord
+from harness.checkers.reference.durability.acknowledged import Durability
+from harness.checkers.reference.durability.disk_ledgers import PROMISES, LedgerChecker, SyncRecord
 
 STORE = [
     ("mkdir", "g0", {}),

@@ -19,7 +19,7 @@ from cluster.trace import (
     Stopped,
 )
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.raft.liveness import Liveness
+from harness.checkers.reference.raft.liveness import Liveness
 from harness.history.operation import NEMESIS, Operation
 
 NODES = ("n1", "n2", "n3")

@@ -3,10 +3,10 @@
 from checker_traces import TraceBuilder, invariants
 
 from cluster.trace import Installed, Reconfigured, Started, Transferred
-from harness.checkers.durability.acknowledged import Durability
-from harness.checkers.raft.invariants import RaftChecker
-from harness.checkers.raft.memberships import Members, members_at
-from harness.checkers.registry.checker import RegistryModel
+from harness.checkers.memberships import Members, members_at
+from harness.checkers.reference.durability.acknowledged import Durability
+from harness.checkers.reference.raft.invariants import RaftChecker
+from harness.checkers.reference.registry.checker import RegistryModel
 from harness.checkers.run.crash_facts import CrashFacts
 
 FIVE = ("n1", "n2", "n3", "n4", "n5")

@@ -5,7 +5,7 @@ name of the invariant.
 from checker_traces import TraceBuilder, invariants
 
 from cluster.trace import Fault, Installed, RoleChanged
-from harness.checkers.raft.invariants import RaftChecker, RaftInvariants
+from harness.checkers.reference.raft.invariants import RaftChecker, RaftInvariants
 
 
 def judged(builder: TraceBuilder):

@@ -4,8 +4,8 @@ import pytest
 
 from cluster.reference.encryption.identity import node16
 from cluster.reference.encryption.payloads import Registration
-from harness.checkers.raft.committed_log import EncryptionEntry
-from harness.checkers.registry.reference_model import ReferenceRegistry
+from harness.checkers.reference.raft.committed_log import EncryptionEntry
+from harness.checkers.reference.registry.reference_model import ReferenceRegistry
 
 WRITER = 0x0123_4567_89AB_CDEF
 KEY = (1, node16(WRITER))

@@ -8,7 +8,7 @@ from checker_traces import COLLISION, ROLLBACK, TraceBuilder, history, invariant
 from cluster.reference.encryption.registry_rows import RegistryRow, encode_row
 from cluster.reference.machine.entries import encode_entry
 from cluster.trace import Applied, Fault, Stopped
-from harness.checkers.registry.checker import RegistryModel
+from harness.checkers.reference.registry.checker import RegistryModel
 
 POISON = history("0 invoke propose_raw {}", "0 info propose_raw {}")
 

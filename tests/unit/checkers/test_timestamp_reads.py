@@ -6,7 +6,7 @@ from checker_traces import TraceBuilder
 from cluster.reference.machine.entries import encode_entry, encode_lease_payload
 from cluster.reference.machine.kv_requests import KvRequest, encode_kv
 from harness.checkers.checker import Run
-from harness.checkers.mvcc.timestamp_reads import TimestampReads
+from harness.checkers.reference.mvcc.timestamp_reads import TimestampReads
 from harness.history.operation import Operation
 
 CEILING_MS = 1000

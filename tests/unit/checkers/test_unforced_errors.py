@@ -4,7 +4,7 @@ import pytest
 from checker_traces import TraceBuilder, invariants
 
 from cluster.trace import Fault
-from harness.checkers.raft.unexpected_exits import UnexpectedExits
+from harness.checkers.run.unexpected_exits import UnexpectedExits
 
 
 def disk(builder, node, action):

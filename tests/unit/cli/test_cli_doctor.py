@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from cluster.worlds.errors import WorldMissing
-from cluster.worlds.local.cleanup import start_ticks
+from cluster.worlds.linux.cleanup import start_ticks
 from commands.campaign.doctor import examination, parts, probe_process
 from commands.campaign.doctor.probe_process import Outcome, Probe, run_probes
 from commands.cli import main

@@ -13,8 +13,8 @@ from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.entries import Entry, escaped, is_covered, mistake_in, parse_entry
 from harness.checkers.objects.set_full import SetFull
-from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.rejoin import Rejoin
+from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.errors import UserMistake
 from harness.history.operation import Operation
 from harness.records.accept_file import add_accepted, entry_in, read_accepted

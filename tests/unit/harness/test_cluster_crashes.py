@@ -10,7 +10,7 @@ import pytest
 
 from cluster.ledger import LedgerRecord
 from cluster.trace import Fault
-from cluster.worlds.host.power_disk.crash_gate import CrashGate
+from cluster.worlds.disks.mounted.crash_gate import CrashGate
 from commands.campaign.explore.cluster_crashes import (
     _Exploration,
     cluster_crashes,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from scripted_disk import PAGE, Script, files_of
 
-from cluster.worlds.host.crash_images.losses import CrashState, image_of
-from cluster.worlds.host.recording.operations import Operation, Recording, Stack
+from cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from cluster.worlds.disks.recording.operations import Operation, Recording, Stack
 from commands.campaign.explore.callers import Callers
 from commands.campaign.explore.cause_stories import Stories
 from commands.campaign.explore.causes import find_causes

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Checker, Run
-from harness.checkers.durability.acknowledged import Durability
 from harness.checkers.objects.set_full import SetFull
-from harness.checkers.raft.invariants import RaftChecker
-from harness.checkers.raft.liveness import Liveness
-from harness.checkers.raft.replica_agreement import Agreement
-from harness.checkers.raft.restart_loop import RestartLoop
-from harness.checkers.raft.unexpected_exits import UnexpectedExits
-from harness.checkers.registry.checker import RegistryModel
+from harness.checkers.reference.durability.acknowledged import Durability
+from harness.checkers.reference.raft.invariants import RaftChecker
+from harness.checkers.reference.raft.liveness import Liveness
+from harness.checkers.reference.raft.replica_agreement import Agreement
+from harness.checkers.reference.registry.checker import RegistryModel
+from harness.checkers.reference.restart_loop import RestartLoop
 from harness.checkers.run.availability import Availability
 from harness.checkers.run.crash_facts import CrashFacts
 from harness.checkers.run.stats import Stats
+from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.verdict import judge
 
 

@@ -11,8 +11,8 @@ import pytest
 
 from cluster import long_waits
 from cluster.systems.compose.engine import output_of
-from cluster.worlds.docker import waits
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.docker import waits
 
 
 def test_only_a_long_wait_is_named(monkeypatch):

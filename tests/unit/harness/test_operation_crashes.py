@@ -7,10 +7,10 @@ import threading
 
 import pytest
 
+from cluster.worlds.disks.mounted.crash_gate import CrashGate
+from cluster.worlds.disks.mounted.messages import Strike
+from cluster.worlds.disks.recording.operations import Operation, Recording
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.host.power_disk.crash_gate import CrashGate
-from cluster.worlds.host.power_disk.messages import Strike
-from cluster.worlds.host.recording.operations import Operation, Recording
 from cluster.worlds.world import DiskCrash
 from commands.campaign.explore.operation_crashes import crashes_of
 from commands.campaign.explore.single_node import start_failure

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from cluster.worlds.sim.network import Network
+from cluster.worlds.reference.simulator.network import Network
 from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.search.determinism_check import (
     NotDeterministic,

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from cluster.worlds.host import sparse_files
-from cluster.worlds.host.archives import unpack
+from cluster.worlds.linux import sparse_files
+from cluster.worlds.linux.archives import unpack
 from commands.campaign.run.outcome import Finished, store_run
 from commands.cli import main
 from harness.scenario import Scenario

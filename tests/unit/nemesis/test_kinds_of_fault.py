@@ -11,7 +11,7 @@ from generator_runs import Draws
 from cluster.systems.etcd import Etcd
 from cluster.systems.tarantool import Tarantool
 from cluster.trace import Event, Fault
-from cluster.worlds.host.power_disk.device import Device, DeviceFault
+from cluster.worlds.disks.mounted.device import Device, DeviceFault
 from cluster.worlds.system.node import started
 from cluster.worlds.tape import Stream
 from commands.campaign.search.planner import MIXED, fresh_attempt

@@ -18,7 +18,7 @@ from cluster.reference.node.frames import (
     frame,
 )
 from cluster.requests import Request, ok
-from cluster.worlds.local.ports import HeldPorts
+from cluster.worlds.reference.local.ports import HeldPorts
 
 LONG_NS = 60_000_000_000
 SOON_NS = 20_000_000

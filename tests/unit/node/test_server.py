@@ -24,7 +24,7 @@ from cluster.reference.node.process_config import LinkCuts, ProcessConfig
 from cluster.reference.node.server import Server
 from cluster.reference.raft.messages import Heartbeat
 from cluster.requests import Request, ok
-from cluster.worlds.local.ports import HeldPorts
+from cluster.worlds.reference.local.ports import HeldPorts
 
 SECOND_NS = 1_000_000_000
 

@@ -8,7 +8,7 @@ import time
 
 from cluster.reference.node.trace_file import TraceFile
 from cluster.trace import Applied, Committed
-from cluster.worlds.process.trace_reader import TraceReader
+from cluster.worlds.reference.processes.trace_reader import TraceReader
 
 
 def committed(index: int, node: str = "n1") -> Committed:

@@ -15,12 +15,12 @@ from cluster.systems.compose.composed import composed
 from cluster.systems.compose.reader import check, deployment_of
 from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.systems.services import client_nodes, named_groups
+from cluster.worlds.disks.directory_tree import DirectoryTree
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.host.archives import unpack
-from cluster.worlds.host.files import DirectoryTree
 from cluster.worlds.images.cache import Image, make_room
 from cluster.worlds.images.installed import installed_parts
 from cluster.worlds.images.node_files import FILLED, NodeFiles, Site
+from cluster.worlds.linux.archives import unpack
 
 REDIS = {"x-reprise": {"protocol": "redis"}}
 

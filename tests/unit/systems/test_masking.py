@@ -19,8 +19,8 @@ from cluster.masking.in_force import mask_error, masked, masked_head
 from cluster.masking.mask import Mask, Secrets
 from cluster.masking.recognition import is_harmless, passwords_of, passwords_of_file
 from cluster.worlds.log_excerpt import log_excerpt
+from cluster.worlds.log_tail import log_tail
 from cluster.worlds.masked_folder import RunSecrets, mask_folder
-from cluster.worlds.process.node import log_tail
 from cluster.worlds.system.log_search import find_matches
 
 WORD = "Zq7-horse-battery"

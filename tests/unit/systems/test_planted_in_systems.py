@@ -13,7 +13,7 @@ import pytest
 
 from cluster.requests import Reply, ok, refused, unknown
 from cluster.trace import Event, Fault
-from cluster.worlds.process.timeline import WallTimeline
+from cluster.worlds.real_time.timeline import WallTimeline
 from cluster.worlds.tape import Tape
 from harness.checkers.checker import Run, Verdict
 from harness.generator import limit

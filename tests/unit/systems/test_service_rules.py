@@ -19,7 +19,7 @@ from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.faults import system_faults
 from commands.campaign.systems.services import excusing_exits
 from harness.checkers.checker import Run
-from harness.checkers.raft.unexpected_exits import UnexpectedExits
+from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.errors import UserMistake
 from harness.generator import limit, new_context
 from harness.run_result import RunResult

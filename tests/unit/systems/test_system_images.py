@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from cluster.worlds.docker.system_image import ImageSource
+from cluster.worlds.hosts.docker.system_image import ImageSource
 from cluster.worlds.system.programs import portable
 from commands.campaign.project.systems import load_system
 from commands.campaign.run.images import image_source, image_sources

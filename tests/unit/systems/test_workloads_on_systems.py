@@ -16,7 +16,7 @@ from cluster.systems.postgresql import Client as PostgreSQLClient
 from cluster.systems.redis import Client as RedisClient
 from cluster.systems.system import System
 from cluster.trace import Fault, Logged
-from cluster.worlds.process.timeline import WallTimeline
+from cluster.worlds.real_time.timeline import WallTimeline
 from cluster.worlds.tape import Tape
 from commands.campaign.project.systems import load_system
 from commands.campaign.systems.execution import check_system

@@ -10,13 +10,13 @@ from random import Random
 import pytest
 from scripted_disk import PAGE, Script, files_of
 
-from cluster.worlds.host.crash_images.content import Content
-from cluster.worlds.host.crash_images.image_files import differences, write_image
-from cluster.worlds.host.crash_images.losses import CrashState, image_of
-from cluster.worlds.host.power_disk.backing import Backing
-from cluster.worlds.host.power_disk.device import Device
-from cluster.worlds.host.power_disk.recorder import Recorder
-from cluster.worlds.host.power_disk.volume import Volume
+from cluster.worlds.disks.crash_images.content import Content
+from cluster.worlds.disks.crash_images.image_files import differences, write_image
+from cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from cluster.worlds.disks.mounted.backing import Backing
+from cluster.worlds.disks.mounted.device import Device
+from cluster.worlds.disks.mounted.recorder import Recorder
+from cluster.worlds.disks.mounted.volume import Volume
 
 OLD = b"o" * PAGE
 

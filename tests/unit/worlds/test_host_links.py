@@ -8,11 +8,11 @@ import json
 
 import pytest
 
-from cluster.worlds.host import links_rates
-from cluster.worlds.host.links import Drops, Matrix, read_drops, render, render_removal
-from cluster.worlds.host.links_rates import is_held, overtakable, render_tree, uses_netem
-from cluster.worlds.host.packet_queue import render_rules
-from cluster.worlds.host.programs import LocalRunner, missing_programs, search_path
+from cluster.worlds.linux.programs import LocalRunner, missing_programs, search_path
+from cluster.worlds.network import links_rates
+from cluster.worlds.network.links import Drops, Matrix, read_drops, render, render_removal
+from cluster.worlds.network.links_rates import is_held, overtakable, render_tree, uses_netem
+from cluster.worlds.network.packet_queue import render_rules
 from cluster.worlds.world import LinkFault
 
 MS = 1_000_000

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.host.repair_journal import Change, ChangeLog, repair
+from cluster.worlds.linux.repair_journal import Change, ChangeLog, repair
 
 NOBODY = 0
 """No process has this start time: whoever is listed with it is dead."""

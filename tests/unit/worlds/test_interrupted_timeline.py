@@ -11,8 +11,8 @@ from contextlib import suppress
 import pytest
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.process import event_loop, timeline
-from cluster.worlds.process.host import AwaitedProcess
+from cluster.worlds.real_time import event_loop, timeline
+from cluster.worlds.reference.processes.host import AwaitedProcess
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(60)]
 

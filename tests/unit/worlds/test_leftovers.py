@@ -10,8 +10,8 @@ import msgspec
 import pytest
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.local import cleanup
-from cluster.worlds.local.cleanup import ProcessList, end_leftovers, lists_directory, start_ticks
+from cluster.worlds.linux import cleanup
+from cluster.worlds.linux.cleanup import ProcessList, end_leftovers, lists_directory, start_ticks
 
 pytestmark = pytest.mark.real
 

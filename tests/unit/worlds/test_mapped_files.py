@@ -7,9 +7,9 @@ import os
 
 import pytest
 
-from cluster.worlds.host import linux_calls
-from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span
-from cluster.worlds.lockstep.mapped_files import MappedFile
+from cluster.worlds.disks.mapped_files import MappedFile
+from cluster.worlds.disks.mounted.spans import PAGE_BYTES, Span
+from cluster.worlds.linux import linux_calls
 
 DATA_BYTES, SIZE = 4 << 20, 8 << 20
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.host.control_group import ControlGroup
-from cluster.worlds.host.repair_journal import ChangeLog
+from cluster.worlds.linux.control_group import ControlGroup
+from cluster.worlds.linux.repair_journal import ChangeLog
 from cluster.worlds.world import Limits
 
 LIMITS = Limits(cpu_percent=50, memory_bytes=1000)

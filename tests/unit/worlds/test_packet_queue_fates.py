@@ -7,8 +7,8 @@ import struct
 
 import pytest
 
-from cluster.worlds.host.packet_queue_fates import DelayQueue, Fate, fate_of
-from cluster.worlds.host.packet_queue_netlink import (
+from cluster.worlds.network.packet_queue_fates import DelayQueue, Fate, fate_of
+from cluster.worlds.network.packet_queue_netlink import (
     QueuedPacket,
     addresses_of,
     configuration,

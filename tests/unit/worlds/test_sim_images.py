@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.reference.storage.sim_disk import SimDisk
-from cluster.worlds.sim.disk_images import legal_images
+from cluster.worlds.reference.simulator.disk_images import legal_images
 from cluster.worlds.tape import Tape
 
 

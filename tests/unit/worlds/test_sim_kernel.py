@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.reference.node.clock import NodeClock
-from cluster.worlds.sim.kernel import Deadlock, Future, Kernel, SimMailbox
+from cluster.worlds.reference.simulator.kernel import Deadlock, Future, Kernel, SimMailbox
 from cluster.worlds.tape import Tape
 
 

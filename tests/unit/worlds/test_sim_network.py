@@ -1,6 +1,6 @@
 """The simulated network: each link draws the fate of its messages, and `heal` ends faults."""
 
-from cluster.worlds.sim.network import LinkModel, Network
+from cluster.worlds.reference.simulator.network import LinkModel, Network
 from cluster.worlds.tape import FRACTION_STEPS, Tape
 
 STEADY = LinkModel(delay_min_ns=100, delay_max_ns=100)

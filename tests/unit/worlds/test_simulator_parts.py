@@ -16,21 +16,21 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.worlds.lockstep.clocks import EPOCH_NS, MILLISECOND_NS, SECOND_NS, NodeClock
-from cluster.worlds.lockstep.cycles import resting_state
-from cluster.worlds.lockstep.guests import Node, Thread
-from cluster.worlds.lockstep.links import CLIENTS, Links, retry_ns
-from cluster.worlds.lockstep.linux import call as call_library
-from cluster.worlds.lockstep.prepared import _pack, _unpack
-from cluster.worlds.lockstep.scheduler import MONOTONIC, NEVER, NOW, WALL, Scheduler, throw
-from cluster.worlds.lockstep.spins import Spins
-from cluster.worlds.lockstep.system_calls import (
+from cluster.worlds.hosts.simulator.clocks import EPOCH_NS, MILLISECOND_NS, SECOND_NS, NodeClock
+from cluster.worlds.hosts.simulator.cycles import resting_state
+from cluster.worlds.hosts.simulator.guests import Node, Thread
+from cluster.worlds.hosts.simulator.links import CLIENTS, Links, retry_ns
+from cluster.worlds.hosts.simulator.prepared import _pack, _unpack
+from cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NEVER, NOW, WALL, Scheduler, throw
+from cluster.worlds.hosts.simulator.spins import Spins
+from cluster.worlds.hosts.simulator.system_calls import (
     HARMLESS,
     NUMBERS,
     REAL_PAUSE,
     SHORTCUTS,
     seccomp_filter,
 )
+from cluster.worlds.linux.abi import call as call_library
 from cluster.worlds.world import LinkFault
 
 MS = MILLISECOND_NS

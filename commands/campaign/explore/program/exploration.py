@@ -14,12 +14,12 @@ from typing import Any
 import msgspec
 
 from cluster.ledger import legible
-from cluster.worlds.host.crash_images.image_files import opened_disk
-from cluster.worlds.host.crash_images.losses import CrashState
-from cluster.worlds.host.crash_images.replayed_disk import UNSYNCED_MAX, ReplayedDisk
-from cluster.worlds.host.recording.calls import COPY_ACROSS
-from cluster.worlds.host.recording.operations import SYNCS, UNSEEN, Fault
-from cluster.worlds.host.recording.source_lines import SourceLines, missing_tools
+from cluster.worlds.disks.crash_images.image_files import opened_disk
+from cluster.worlds.disks.crash_images.losses import CrashState
+from cluster.worlds.disks.crash_images.replayed_disk import UNSYNCED_MAX, ReplayedDisk
+from cluster.worlds.disks.recording.calls import COPY_ACROSS
+from cluster.worlds.disks.recording.operations import SYNCS, UNSEEN, Fault
+from cluster.worlds.disks.recording.source_lines import SourceLines, missing_tools
 from commands.campaign.explore.callers import Callers
 from commands.campaign.explore.cause_stories import Stories
 from commands.campaign.explore.causes import find_causes

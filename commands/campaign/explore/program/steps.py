@@ -16,8 +16,8 @@ from typing import Any, NoReturn
 
 import msgspec
 
-from cluster.worlds.host import linux_calls
-from cluster.worlds.host.orphans import adopt_orphans, kill_children, wait_for
+from cluster.worlds.linux import linux_calls
+from cluster.worlds.linux.orphans import adopt_orphans, kill_children, wait_for
 
 Step = str | Callable[..., Any]
 _SHELL = "/bin/sh"

@@ -12,16 +12,16 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.worlds.host.crash_images.after_kill import after_kill
-from cluster.worlds.host.crash_images.image_files import (
+from cluster.worlds.disks.crash_images.after_kill import after_kill
+from cluster.worlds.disks.crash_images.image_files import (
     opened_disk,
     remove,
     write_image,
 )
-from cluster.worlds.host.crash_images.losses import CrashState, Image, image_of
-from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.host.recording.operations import NO_FAULT, Fault, Recording, TooLong
-from cluster.worlds.host.recording.source_lines import SourceLines
+from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
+from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from cluster.worlds.disks.recording.operations import NO_FAULT, Fault, Recording, TooLong
+from cluster.worlds.disks.recording.source_lines import SourceLines
 from commands.campaign.explore.callers import Callers
 from commands.campaign.explore.cause_stories import Stories
 from commands.campaign.explore.causes import Reduced, find_causes

@@ -23,19 +23,18 @@ import msgspec
 
 from cluster.ledger import legible
 from cluster.telling_line import telling_line, without_particulars
-from cluster.worlds.host import linux_calls
-from cluster.worlds.host.crash_images.image_files import empty, remove, write_image
-from cluster.worlds.host.crash_images.losses import Image
-from cluster.worlds.host.orphans import adopt_orphans, kill_children
-from cluster.worlds.host.recording import stacks
-from cluster.worlds.host.recording.accesses import Accesses
-from cluster.worlds.host.recording.allocation import punch
-from cluster.worlds.host.recording.calls import Calls
-from cluster.worlds.host.recording.files import Files
-from cluster.worlds.host.recording.operations import NO_FAULT, Fault, Recording
-from cluster.worlds.host.recording.python_start.sitecustomize import answer_signals
-from cluster.worlds.host.recording.tracer import install_filter
-from cluster.worlds.lockstep import linux
+from cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
+from cluster.worlds.disks.crash_images.losses import Image
+from cluster.worlds.disks.recording import stacks
+from cluster.worlds.disks.recording.accesses import Accesses
+from cluster.worlds.disks.recording.allocation import punch
+from cluster.worlds.disks.recording.calls import Calls
+from cluster.worlds.disks.recording.files import Files
+from cluster.worlds.disks.recording.operations import NO_FAULT, Fault, Recording
+from cluster.worlds.disks.recording.python_start.sitecustomize import answer_signals
+from cluster.worlds.disks.recording.tracer import install_filter
+from cluster.worlds.linux import abi, linux_calls
+from cluster.worlds.linux.orphans import adopt_orphans, kill_children
 from cluster.worlds.platforms import why_no_ptrace
 from commands.campaign.explore.program.steps import Commands, Forks, Step, become
 from commands.campaign.explore.symptom import Symptom, shortened
@@ -98,12 +97,12 @@ def new_place(wanted: str = "") -> str:
 def make_private(place: str) -> None:
     """Mount memory at `place`, for this process and its children only. Raises OSError."""
     try:
-        linux.call("unshare", linux.NEW_MOUNTS)
+        abi.call("unshare", abi.NEW_MOUNTS)
     except PermissionError:
-        linux.stand_for(os.getuid(), os.getgid())
-        linux.call("unshare", linux.NEW_MOUNTS)
-    linux.mount("none", "/", flags=linux.RECURSIVE | linux.PRIVATE)
-    linux.mount("reprise-explore", place, "tmpfs", options="mode=0700")
+        abi.stand_for(os.getuid(), os.getgid())
+        abi.call("unshare", abi.NEW_MOUNTS)
+    abi.mount("none", "/", flags=abi.RECURSIVE | abi.PRIVATE)
+    abi.mount("reprise-explore", place, "tmpfs", options="mode=0700")
 
 
 def copy_into(folder: str | Path, *paths: str | Path) -> None:

@@ -92,18 +92,18 @@ def _differing(files: Mapping[str, File]) -> dict[Path, File]:
 
 
 def _mount(files: Mapping[Path, File], folder: Path, scratch: Path) -> None:
-    from cluster.worlds.local.cleanup import runtime_directory
-    from cluster.worlds.lockstep import linux
-    from cluster.worlds.lockstep.moved_folders import bind, cover_folder
+    from cluster.worlds.hosts.simulator.moved_folders import bind, cover_folder
+    from cluster.worlds.linux import abi
+    from cluster.worlds.linux.cleanup import runtime_directory
 
     runtime_directory()  # it must be a real folder, not one in a cover
     if os.geteuid() != 0:
-        linux.stand_for(os.getuid(), os.getgid())
-    linux.call("unshare", linux.NEW_MOUNTS)
-    linux.mount("none", "/", flags=linux.RECURSIVE | linux.PRIVATE)
+        abi.stand_for(os.getuid(), os.getgid())
+    abi.call("unshare", abi.NEW_MOUNTS)
+    abi.mount("none", "/", flags=abi.RECURSIVE | abi.PRIVATE)
     os.umask(0o022)  # programs may run as other users
     (memory := scratch / "sent").mkdir()
-    linux.mount("none", str(memory), "tmpfs")
+    abi.mount("none", str(memory), "tmpfs")
     covers: set[int] = set()
 
     def make_room(path: Path) -> Path:

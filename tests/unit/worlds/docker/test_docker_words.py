@@ -15,13 +15,13 @@ import pytest
 
 import cluster
 from cluster.requests import Request
-from cluster.worlds.docker import daemon, system_hosts
-from cluster.worlds.docker.cleanup import is_dead, labels, this_harness
-from cluster.worlds.docker.client_connection import ContainerConnection
-from cluster.worlds.docker.image import program_files
-from cluster.worlds.docker.network import POOL, free_subnets, routed_networks
-from cluster.worlds.docker.wheels import IMAGE, ImagePython, pins
 from cluster.worlds.errors import WorldMissing
+from cluster.worlds.hosts.docker import daemon, system_hosts
+from cluster.worlds.hosts.docker.cleanup import is_dead, labels, this_harness
+from cluster.worlds.hosts.docker.network import POOL, free_subnets, routed_networks
+from cluster.worlds.hosts.docker.wheels import IMAGE, ImagePython, pins
+from cluster.worlds.reference.docker.client_connection import ContainerConnection
+from cluster.worlds.reference.docker.image import program_files
 from commands.campaign.subjects import single_run
 from harness.errors import UserMistake
 from harness.scenario import Scenario

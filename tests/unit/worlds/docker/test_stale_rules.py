@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from cluster.worlds.docker.stale_rules import stale_labels
+from cluster.worlds.hosts.docker.stale_rules import stale_labels
 
 ROUTES = "header\nbr-1\t0001D50A\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0\t0\t0\n"
 """One route, to 10.213.1.0/24."""

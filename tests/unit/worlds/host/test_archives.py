@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.host.archives import unpack
+from cluster.worlds.linux.archives import unpack
 
 FILE, LINK, HARD_LINK = tarfile.REGTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE
 

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.host.power_disk.backing import Backing
-from cluster.worlds.host.power_disk.device import Device, DeviceFault
-from cluster.worlds.host.power_disk.recorder import Recorder
-from cluster.worlds.host.power_disk.volume import Volume
+from cluster.worlds.disks.mounted.backing import Backing
+from cluster.worlds.disks.mounted.device import Device, DeviceFault
+from cluster.worlds.disks.mounted.recorder import Recorder
+from cluster.worlds.disks.mounted.volume import Volume
 
 SIZE = 1 << 30
 MIDDLE = SIZE // 2

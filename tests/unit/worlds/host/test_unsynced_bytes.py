@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.power_loss import surviving_content
-from cluster.worlds.host.power_disk.unsynced_bytes import UnsyncedBytes
+from cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
 
 FILE = 7
 

@@ -8,10 +8,10 @@ import stat
 
 import pytest
 
-from cluster.worlds.host.power_disk.backing import Backing
-from cluster.worlds.host.power_disk.device import Device
-from cluster.worlds.host.power_disk.recorder import Recorder
-from cluster.worlds.host.power_disk.volume import Volume
+from cluster.worlds.disks.mounted.backing import Backing
+from cluster.worlds.disks.mounted.device import Device
+from cluster.worlds.disks.mounted.recorder import Recorder
+from cluster.worlds.disks.mounted.volume import Volume
 
 NAMES = ["a", "b", "c", "d", "d/a", "d/b", "e", "e/a", "e/d"]
 

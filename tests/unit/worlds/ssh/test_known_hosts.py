@@ -13,10 +13,10 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from cluster.worlds.errors import WorldMissing
-from cluster.worlds.ssh import connection
-from cluster.worlds.ssh.addresses import SshAccess, parse_host
-from cluster.worlds.ssh.connection import ssh_options
-from cluster.worlds.ssh.known_hosts import known_keys
+from cluster.worlds.hosts.ssh import connection
+from cluster.worlds.hosts.ssh.addresses import SshAccess, parse_host
+from cluster.worlds.hosts.ssh.connection import ssh_options
+from cluster.worlds.hosts.ssh.known_hosts import known_keys
 
 NOW_S = 1000.0
 OLD, NEW, AUTHORITY = (Ed25519PrivateKey.from_private_bytes(bytes([n]) * 32) for n in (1, 2, 3))

@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from cluster.trace import Appended, Committed, RoleChanged
-from cluster.worlds.ssh.addresses import SshAccess, parse_host
-from cluster.worlds.ssh.agent_messages import (
+from cluster.worlds.hosts.ssh.addresses import SshAccess, parse_host
+from cluster.worlds.hosts.ssh.agent_messages import (
     Answer,
     Call,
     FileChunk,
@@ -18,10 +18,10 @@ from cluster.worlds.ssh.agent_messages import (
     ToAgent,
     message_frame,
 )
-from cluster.worlds.ssh.agent_pool import link_fault_obstacle
-from cluster.worlds.ssh.clock_alignment import HostClock, Translator
-from cluster.worlds.ssh.file_follower import FileFollower
-from cluster.worlds.ssh.link_rules import device_of, render_shut
+from cluster.worlds.hosts.ssh.agent_pool import link_fault_obstacle
+from cluster.worlds.hosts.ssh.clock_alignment import HostClock, Translator
+from cluster.worlds.hosts.ssh.file_follower import FileFollower
+from cluster.worlds.hosts.ssh.link_rules import device_of, render_shut
 from commands.campaign.run.places import reach_from_environment
 from commands.campaign.run.storing import command_of
 from harness.errors import UserMistake

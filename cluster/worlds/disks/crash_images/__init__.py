@@ -1,0 +1,12 @@
+"""The disks that a crash could have left, at any moment of a recording.
+
+What is durable is decided by the rules of the mounted disk (`cluster.worlds.disks.mounted`).
+
+===============  ===================================================================================
+`content`        pure: the bytes of a file, in pages that copies share
+`replayed_disk`  pure: the disk after the first n operations, with what is not durable
+`losses`         pure: what else is lost with an operation, and the image that is left
+`after_kill`     pure: joins a second run to the one that was killed before it
+`image_files`    writes an image to a folder, and compares one with it
+===============  ===================================================================================
+"""

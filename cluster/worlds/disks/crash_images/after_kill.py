@@ -1,0 +1,64 @@
+"""Joins the recording of a second run to that of the run that was killed before it. Pure.
+
+A kill stores nothing. So what the first run has left un-synced can still be lost in the second,
+although that has read it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from cluster.worlds.disks.recording.operations import HOLE, ROOT, Operation, Place
+
+_APART = 1 << 48
+"""Added to the numbers of the second run's new files, and to the positions of its data."""
+
+
+def after_kill(first: ReplayedDisk, point: int, second: ReplayedDisk) -> ReplayedDisk:
+    """Return the disk of `first` until a kill at `point`, and then of `second`, which was recorded
+    on the image of that kill.
+    """
+    first.seek(point)
+    second.seek(second.recording.start)
+    same = dict(_same_files(second, first, (ROOT, ROOT)))
+    stacks = len(first.recording.stacks)
+
+    def number(file: int) -> int:
+        return same.get(file, file and file + _APART)
+
+    def place(old: Place) -> Place:
+        return number(old[0]), old[1]
+
+    def moved(operation: Operation) -> Operation:
+        return replace(
+            operation,
+            file=number(operation.file),
+            place=place(operation.place),
+            old_place=place(operation.old_place),
+            data_at=HOLE if operation.data_at == HOLE else operation.data_at + _APART,
+            stack=operation.stack + stacks,
+        )
+
+    def read(size: int, at: int) -> bytes:
+        return first.read(size, at) if at < _APART else second.read(size, at - _APART)
+
+    killed = [*first.operations[:point], *(Operation("close", file) for file in first.contents)]
+    recording = replace(
+        first.recording,
+        operations=[*killed, *map(moved, second.operations[second.recording.start :])],
+        stacks=[*first.recording.stacks, *second.recording.stacks],
+        resumed_at=len(killed),
+    )
+    return ReplayedDisk(recording, read, ext4=first.ext4, zeros=first.zeros)
+
+
+def _same_files(
+    one: ReplayedDisk, other: ReplayedDisk, numbers: tuple[int, int]
+) -> Iterator[tuple[int, int]]:
+    """Yield the `numbers` of a file or folder on two equal disks, and those of all below it."""
+    yield numbers
+    for name, file in one.folders.get(numbers[0], {}).items():
+        yield from _same_files(one, other, (file, other.folders[numbers[1]][name]))

@@ -1,0 +1,90 @@
+"""Writes an image to a real folder, and compares a folder with one."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import stat
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+
+from cluster.worlds.disks.crash_images.losses import Image
+from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from cluster.worlds.disks.recording.operations import Recording
+
+
+@contextmanager
+def opened_disk(recording: Recording, *, ext4: bool, zeros: bool = True) -> Iterator[ReplayedDisk]:
+    """Yield the disk of `recording`, which reads its bytes as it needs them."""
+    with open(recording.data, "rb", buffering=0) as data:
+        yield ReplayedDisk(recording, partial(os.pread, data.fileno()), ext4=ext4, zeros=zeros)
+
+
+def write_image(image: Image, folder: str) -> None:
+    """Fill the empty `folder` with `image`."""
+    for path in image.folders:
+        os.mkdir(f"{folder}/{path}", 0o700)
+    for path, target in image.links.items():
+        os.symlink(target, f"{folder}/{path}")
+    first_names: dict[int, str] = {}
+    for path, (number, mode, content) in image.files.items():
+        if number in first_names:
+            os.link(first_names[number], f"{folder}/{path}")
+            continue
+        first_names[number] = f"{folder}/{path}"
+        file = os.open(first_names[number], os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        try:
+            os.ftruncate(file, content.size)
+            for first, _, data in content.pieces((0, content.size)):
+                done = 0
+                while done < len(data):
+                    done += os.pwrite(file, data[done:], first + done)
+            os.fchmod(file, mode)
+        finally:
+            os.close(file)
+    for path, mode in reversed(image.folders.items()):
+        os.chmod(f"{folder}/{path}", mode)
+    os.chmod(folder, image.mode)
+
+
+def empty(folder: str) -> None:
+    """Make `folder` an empty folder, whatever a program has done to it."""
+    remove(folder)
+    os.mkdir(folder)
+
+
+def remove(path: str) -> None:
+    """Remove whatever is at `path`."""
+    if os.path.islink(path) or not os.path.isdir(path):
+        with suppress(FileNotFoundError):
+            os.unlink(path)
+        return
+    try:
+        shutil.rmtree(path)
+    except OSError:
+        os.chmod(path, 0o700)
+        for parent, names, _ in os.walk(path):
+            for folder in (f"{parent}/{name}" for name in names):
+                if not os.path.islink(folder):
+                    os.chmod(folder, 0o700)
+        shutil.rmtree(path)
+
+
+def differences(image: Image, folder: str, uncertain: list[int]) -> list[str]:
+    """Return the files of `folder` that are not as in `image`, except for those `uncertain`."""
+    found = []
+    for parent, _, names in os.walk(folder):
+        paths = (f"{parent}/{name}" for name in names)
+        found += [one[len(folder) + 1 :] for one in paths if stat.S_ISREG(os.lstat(one).st_mode)]
+    different = [] if 0 in uncertain else sorted({*found} ^ image.files.keys())
+    for path in found:
+        if path in image.files and image.files[path][0] not in uncertain:
+            content = image.files[path][2]
+            with suppress(PermissionError), open(f"{folder}/{path}", "rb", buffering=0) as file:
+                if os.fstat(file.fileno()).st_size != content.size or any(
+                    data and os.pread(file.fileno(), end - first, first) != data
+                    for first, end, data in content.pieces((0, content.size))
+                ):
+                    different.append(path)
+    return different

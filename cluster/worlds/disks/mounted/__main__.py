@@ -1,0 +1,90 @@
+"""The daemon of one mounted disk.
+
+``python -m cluster.worlds.disks.mounted --source DIR --mount DIR --control SOCKET`` prints
+``ready`` once the mount works. It exits at the end of standard input, on SIGTERM, or when the disk
+is unmounted. Exit code 1: it could not mount; the last line on standard error says why.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import resource
+import sys
+from pathlib import Path
+
+
+def main() -> int:
+    """Mount and serve; return the exit code."""
+    parser = argparse.ArgumentParser(prog="python -m cluster.worlds.disks.mounted")
+    parser.add_argument("--source", required=True, type=Path, help="folder for the real files")
+    parser.add_argument("--mount", required=True, help="mount point")
+    parser.add_argument("--control", required=True, help="path of the control socket")
+    parser.add_argument(
+        "--owner", type=int, nargs=2, metavar=("UID", "GID"), help="owner of the root folder"
+    )
+    parser.add_argument(
+        "--name-rule",
+        choices=["ext4", "posix"],
+        default="posix",
+        help=(
+            "which sync makes names durable: each that commits the journal, "
+            "or that of their directory"
+        ),
+    )
+    parser.add_argument(
+        "--no-zeros", action="store_true", help="never keep a new length without the new bytes"
+    )
+    parser.add_argument(
+        "--cache", type=float, default=0, help="seconds for which the kernel may remember names"
+    )
+    arguments = parser.parse_args()
+    try:
+        from cluster.worlds.disks.mounted.operations import serve  # noqa: PLC0415 - may be missing
+    except (ImportError, OSError) as error:
+        return _failed(str(error))
+    from cluster.worlds.disks.mounted.assertion_file import WithAssertionFile  # noqa: PLC0415
+    from cluster.worlds.disks.mounted.backing import Backing  # noqa: PLC0415
+    from cluster.worlds.disks.mounted.control import Control  # noqa: PLC0415
+    from cluster.worlds.disks.mounted.device import Device  # noqa: PLC0415
+    from cluster.worlds.disks.mounted.power_disk import remove_stale  # noqa: PLC0415
+    from cluster.worlds.disks.mounted.recorder import Recorder  # noqa: PLC0415
+    from cluster.worlds.disks.mounted.volume import Volume  # noqa: PLC0415
+    from cluster.worlds.linux.cleanup import start_ticks  # noqa: PLC0415
+
+    harness = os.getppid()
+    os.umask(0)
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    backing = Backing(arguments.source)
+    if arguments.owner:
+        os.chown(backing.files, *arguments.owner)
+    control = Control(arguments.control)
+    volume = Volume(
+        backing,
+        Recorder(),
+        Device(),
+        any_sync_stores_names=arguments.name_rule == "ext4",
+        zeros=not arguments.no_zeros,
+    )
+    operations = WithAssertionFile(volume, lambda: control.begin(operations), arguments.source)
+    operations.cache_s = arguments.cache
+    try:
+        serve(
+            operations, arguments.mount, f"reprise-power:{os.getpid()}:{start_ticks(os.getpid())}"
+        )
+    except RuntimeError as error:
+        return _failed(f"FUSE could not mount (code {error})")
+    finally:
+        if os.getppid() != harness:
+            remove_stale()
+    return 0
+
+
+def _failed(text: str) -> int:
+    sys.stderr.write(f"{text}\n")
+    return 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

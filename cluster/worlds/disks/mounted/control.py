@@ -1,0 +1,142 @@
+"""The daemon's control thread, which carries out requests of the harness.
+
+It ends the daemon when the harness exits. Standard input is a pipe from the harness, which the
+kernel closes in any case when the harness exits.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import selectors
+import signal
+import socket
+import sys
+import threading
+import traceback
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.worlds.disks.mounted.messages import (
+    Arm,
+    Fail,
+    Heal,
+    Ledger,
+    Limit,
+    PowerLoss,
+    PowerOn,
+    Release,
+    Reply,
+    Request,
+    Settle,
+    Status,
+    StatusReply,
+    lost_work,
+)
+from cluster.worlds.disks.mounted.operations import Operations
+from cluster.worlds.disks.mounted.socket_name import short_name
+
+_RETRY_S = 0.05
+
+
+class Control:
+    """The control socket and its thread. FUSE calls `begin` once the mount works."""
+
+    def __init__(self, path: str) -> None:
+        """Listen at `path`, in a directory that only this user can enter."""
+        self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        with short_name(Path(path)) as name:
+            self._listener.bind(name)
+        self._listener.listen()
+        self._operations: Operations | None = None
+
+    def begin(self, operations: Operations) -> None:
+        """Start the thread, and print ``ready``."""
+        self._operations = operations
+        threading.Thread(target=self._run, daemon=True).start()
+        sys.stdout.write("ready\n")
+        sys.stdout.flush()
+
+    def _run(self) -> None:
+        signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # FUSE's loop handles them
+        with selectors.DefaultSelector() as waiting:
+            waiting.register(sys.stdin.fileno(), selectors.EVENT_READ)
+            waiting.register(self._listener, selectors.EVENT_READ)
+            while True:
+                for key, _ in waiting.select():
+                    if key.fileobj is self._listener:
+                        self._serve(self._listener.accept()[0])
+                    elif not os.read(sys.stdin.fileno(), 1):
+                        self._end()
+
+    def _serve(self, connection: socket.socket) -> None:
+        """Answer one request of one connection."""
+        with connection, connection.makefile("rwb") as lines:
+            line = lines.readline()
+            if not line:
+                return
+            try:
+                request = msgspec.json.decode(line, type=Request)
+                value = msgspec.json.encode(self._carry_out(request))
+                mistake = self._operations.mistake if self._operations else ""
+                reply = Reply(mistake, msgspec.Raw(value))
+            except Exception:  # noqa: BLE001 - reported to the harness; the daemon must go on
+                reply = Reply(error=traceback.format_exc())
+            lines.write(msgspec.json.encode(reply) + b"\n")
+
+    def _carry_out(self, request: Request) -> Any:
+        operations = self._operations
+        assert operations is not None
+        if isinstance(request, Release):
+            operations.gate.release()
+            return None
+        with operations.alone:
+            volume = operations.volume
+            match request:
+                case PowerLoss(None):
+                    volume.power_loss(None)
+                case PowerLoss(seed, in_order):
+                    below = random.Random(seed).randrange  # noqa: S311 - no secret
+                    volume.power_loss(below, in_order=in_order)
+                case Arm(crash):
+                    return operations.gate.arm(crash)
+                case Settle():
+                    volume.settle()
+                case PowerOn():
+                    volume.power_on()
+                case Fail(fault):
+                    volume.device.faults.append(fault)
+                    operations.healed.clear()
+                case Heal():
+                    volume.device.faults.clear()
+                    volume.device.room_bytes = 0
+                    operations.healed.set()
+                case Limit(room_bytes):
+                    volume.device.room_bytes = room_bytes
+                case Ledger(since, with_data):
+                    return volume.recorder.since(since, with_data=with_data)
+                case Status():
+                    return StatusReply(
+                        volume.off,
+                        volume.losses,
+                        volume.written_back,
+                        volume.recorder.newest,
+                        lost_work(*volume.lost, volume.zeroed),
+                        volume.device.errors,
+                        volume.file_syncs,
+                    )
+        return None
+
+    def _end(self) -> None:
+        """Unmount and exit. Repeat the signal, because FUSE's loop misses one between
+        two requests.
+        """
+        assert self._operations is not None
+        self._operations.healed.set()
+        self._operations.gate.release()
+        while not self._operations.ended.is_set():
+            os.kill(os.getpid(), signal.SIGTERM)
+            self._operations.ended.wait(_RETRY_S)
+        threading.Event().wait()

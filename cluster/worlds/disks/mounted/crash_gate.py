@@ -1,0 +1,81 @@
+"""Holds a program at its n-th operation on the disk, so that the harness can kill it there.
+
+The operation does not return before the harness releases it, and then fails with EIO: the program
+must be dead by then. Meanwhile the disk serves nobody else.
+"""
+
+from __future__ import annotations
+
+import errno
+import threading
+from collections.abc import Callable
+from fnmatch import fnmatchcase
+
+from cluster.ledger import legible
+from cluster.power_loss import SECTOR_BYTES
+from cluster.worlds.disks.mounted.messages import Strike
+from cluster.worlds.disks.mounted.spans import Span
+from cluster.worlds.world import DiskCrash
+
+
+class CrashGate:
+    """At most one armed crash. The disk calls `meet` at the begin of each operation."""
+
+    def __init__(self, report: Callable[[Strike], None] | None = None) -> None:
+        """`report` tells the harness that an operation is held; the simulator holds none."""
+        self._report = report
+        self._crash: DiskCrash | None = None
+        self._count = 0
+        self._strikes = 0
+        self._changing = threading.Lock()
+        self._released = threading.Event()
+
+    def arm(self, crash: DiskCrash | None) -> int:
+        """Replace the armed crash; None: disarm. Operations are counted from now on. Return how
+        many earlier crashes have met their operations.
+        """
+        with self._changing:
+            if crash is not None:
+                self._released.clear()
+            self._count = 0
+            self._crash = crash
+            return self._strikes
+
+    @property
+    def awaits_end_of_sync(self) -> bool:
+        """Whether the armed crash strikes after a sync."""
+        crash = self._crash
+        return crash is not None and crash.after and crash.operation.startswith("fsync")
+
+    def release(self) -> None:
+        """Let the held operation fail."""
+        self._released.set()
+
+    def meet(self, operation: str, *paths: str, span: Span = (0, 0)) -> DiskCrash | None:
+        """Count an operation on `paths`, which writes `span`; return the armed crash if this is
+        its operation.
+        """
+        crash = self._crash
+        if crash is None or operation != crash.operation:
+            return None
+        if crash.torn and span[0] // SECTOR_BYTES >= (span[1] - 1) // SECTOR_BYTES:
+            return None
+        # A pattern that was learned from the ledger has the name as the ledger shows it.
+        if not any(fnmatchcase(name, crash.path) for one in paths for name in (one, legible(one))):
+            return None
+        with self._changing:
+            if crash is not self._crash:  # another thread has just disarmed it
+                return None
+            self._count += 1
+            if self._count < crash.number:
+                return None
+            self._crash = None
+            self._strikes += 1
+        return crash
+
+    def hold(self, operation: str, path: str) -> None:
+        """Report the operation, wait for `release`, and raise OSError (EIO)."""
+        if self._report is not None:
+            self._report(Strike(operation, legible(path)))
+        self._released.wait()
+        raise OSError(errno.EIO, "the program was killed here", path)

@@ -1,0 +1,127 @@
+"""Requests and replies between harness and daemon of a mounted disk: JSON, one message a line.
+
+What programs on the mount can send to the daemon is in `cluster.mount_protocol`.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from cluster.ledger import legible
+from cluster.worlds.disks.mounted.device import DeviceFault
+from cluster.worlds.world import DiskCrash
+
+
+class Strike(msgspec.Struct, frozen=True):
+    """An armed crash holds the program at this operation. The daemon prints it as a line."""
+
+    operation: str
+    path: str
+
+
+class PowerLoss(msgspec.Struct, frozen=True, tag="power_loss"):
+    """Lose power and get it back; see `PowerDisk.power_loss`."""
+
+    seed: int | None = None
+    in_order: bool = False
+
+
+class PowerOn(msgspec.Struct, frozen=True, tag="power_on"):
+    """Restore power after a crash point has cut it."""
+
+
+class Fail(msgspec.Struct, frozen=True, tag="fail"):
+    """Add a device fault."""
+
+    fault: DeviceFault
+
+
+class Heal(msgspec.Struct, frozen=True, tag="heal"):
+    """Remove all device faults and the size limit."""
+
+
+class Limit(msgspec.Struct, frozen=True, tag="limit"):
+    """Limit the total size of all files; 0: no limit."""
+
+    room_bytes: int
+
+
+class Ledger(msgspec.Struct, frozen=True, tag="ledger"):
+    """Return the ledger records after number `since`, perhaps without what was written."""
+
+    since: int = 0
+    with_data: bool = True
+
+
+class Arm(msgspec.Struct, frozen=True, tag="arm"):
+    """Arm a crash instead of the armed one; None: disarm."""
+
+    crash: DiskCrash | None
+
+
+class Release(msgspec.Struct, frozen=True, tag="release"):
+    """Let the held operation fail: its program is dead."""
+
+
+class Settle(msgspec.Struct, frozen=True, tag="settle"):
+    """Make everything durable that is on the disk now."""
+
+
+class Status(msgspec.Struct, frozen=True, tag="status"):
+    """Return the state of the disk."""
+
+
+Request = Arm | Release | Settle | PowerLoss | PowerOn | Fail | Heal | Limit | Ledger | Status
+
+
+class LostWork(msgspec.Struct, frozen=True):
+    """What programs had not synced when the power was lost.
+
+    `files` has (path, first byte, end) of each file, `names` the paths that were created, renamed
+    or removed. The files `zeros` have kept a new length, with zeros in place of lost bytes.
+    """
+
+    files: list[tuple[str, int, int]] = []
+    names: list[str] = []
+    zeros: list[str] = []
+    out_of_reach: list[str] = []
+    """The files of a container that have changed beside its disk, and so have lost nothing."""
+
+
+def lost_work(
+    files: list[tuple[str, int, int]], names: list[tuple[str, str]], zeros: list[str]
+) -> LostWork:
+    """Return what `Volume.unsynced` has listed, with names that JSON can encode."""
+    return LostWork(
+        [(legible(path), first, end) for path, first, end in files],
+        [legible(f"{folder}/{name}".lstrip("/")) for folder, name in names],
+        [legible(path) for path in zeros],
+    )
+
+
+class StatusReply(msgspec.Struct, frozen=True):
+    """The state of the disk.
+
+    `off`: a crash point has cut the power. `losses` counts power losses. `written_back` counts how
+    often un-synced work exceeded the limits of `unsynced_bytes`. `newest` is the number of the
+    ledger's newest record. `lost` is what the last power loss took. `errors` rises whenever a fault
+    of the device fails a write or an fsync. `syncs` counts those of files that succeeded.
+    """
+
+    off: bool
+    losses: int
+    written_back: int
+    newest: int = 0
+    lost: LostWork = LostWork()
+    errors: int = 0
+    syncs: int = 0
+
+
+class Reply(msgspec.Struct, frozen=True):
+    """The result of a request.
+
+    `error` is ``""`` if it succeeded, `value` the requested data as JSON.
+    """
+
+    error: str = ""
+    value: msgspec.Raw = msgspec.Raw(b"null")

@@ -1,0 +1,389 @@
+"""`PowerDisk`: the harness's side of a disk that can lose power.
+
+It starts the daemon and sends it requests. The daemon unmounts the disk and exits when its harness
+does. If the daemon was killed, its mount stays ("transport endpoint is not connected"); the next
+start of any disk finds such mounts in the mount table, by their type and the process id in their
+label, and unmounts them.
+
+It needs fuse3 and ``/dev/fuse``. As root the mount is open to all users, otherwise to its owner::
+
+    with PowerDisk(Path("source"), Path("mount"), owner=(1000, 1000)) as disk:
+        ...  # any program works below disk.mount
+        disk.power_loss()  # after the program has ended; power_loss(seed) keeps a drawn part
+        disk.fault(DeviceFault("eio", "wal"))  # eio, full, short, slow; below a path
+        disk.limit(1 << 20)  # bytes in total, then ENOSPC
+        disk.heal()
+        disk.ledger()  # every write (with its bytes), fsync, rename and mark, in order
+"""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import re
+import shutil
+import signal
+import socket
+import stat
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Literal, Self
+
+import msgspec
+
+from cluster.command_name import CALLED
+from cluster.ledger import LedgerRecord
+from cluster.worlds.disks.mounted.device import DeviceFault
+from cluster.worlds.disks.mounted.messages import (
+    Arm,
+    Fail,
+    Heal,
+    Ledger,
+    Limit,
+    PowerLoss,
+    PowerOn,
+    Release,
+    Reply,
+    Request,
+    Settle,
+    Status,
+    StatusReply,
+    Strike,
+)
+from cluster.worlds.disks.mounted.socket_name import short_name
+from cluster.worlds.errors import WorldFailed, WorldUnavailable
+from cluster.worlds.linux.cleanup import runtime_directory, start_ticks
+from cluster.worlds.linux.programs import module_path
+from cluster.worlds.platforms import IN_A_CONTAINER, require_linux
+from cluster.worlds.world import DiskCrash
+
+NameRule = Literal["ext4", "posix"]
+"""Which sync makes file names durable, see `PowerDisk`."""
+
+FILE_SYSTEM = "fuse.reprise-power"
+"""The file system type of these disks in the mount table."""
+
+_FOLDER_PREFIX = "disk-"
+"""Prefix of the names of private folders; process id and start time of the harness follow."""
+_INSTALL = "apt-get install -y fuse3"
+_MOUNT_REFUSED = "FUSE could not mount"
+_END_TIMEOUT_S = 5.0
+_REQUEST_TIMEOUT_S = 60.0
+"""Generous, because a power loss of many files takes long."""
+
+
+def require_fuse(need: str = "disks that lose power are mounted with FUSE") -> None:
+    """Raise WorldMissing, with the command that helps, if FUSE is missing on this machine. The
+    message begins with `need`.
+    """
+    require_linux()
+    if not Path("/dev/fuse").exists():
+        raise WorldUnavailable(
+            f"{need}, and /dev/fuse is missing ({IN_A_CONTAINER})", "modprobe fuse"
+        )
+    if not os.access("/dev/fuse", os.R_OK | os.W_OK):
+        raise WorldUnavailable(
+            f"{need}, and this user may not open /dev/fuse", "sudo chmod a+rw /dev/fuse"
+        )
+    if shutil.which("fusermount3") is None:
+        raise WorldUnavailable(f"{need}, and fusermount3 is missing", _INSTALL)
+    if importlib.util.find_spec("mfusepy") is None:
+        raise WorldUnavailable("the package mfusepy is missing", "pip install mfusepy")
+
+
+def require_mount() -> None:
+    """Raise WorldMissing unless such a disk can be mounted here, and unmounted.
+
+    Mounts one, which takes some tenths of a second.
+    """
+    require_fuse()
+    with tempfile.TemporaryDirectory(prefix="reprise-probe-", ignore_cleanup_errors=True) as folder:
+        try:
+            with closing(PowerDisk(Path(folder, "source"), Path(folder, "mount"))) as disk:
+                disk.start()
+        except WorldUnavailable:
+            raise
+        except WorldFailed as failure:
+            raise WorldUnavailable(str(failure).removeprefix(f"{disk.mount}: ")) from None
+
+
+def _mount_refused(messages: list[str]) -> WorldUnavailable:
+    """Return the error for a mount that was refused. The daemon's last message has only a code; in
+    the one before, libfuse or fusermount3 gives the reason.
+    """
+    reason = ": ".join([_MOUNT_REFUSED, *messages[-2:-1]])
+    helper = shutil.which("fusermount3")
+    if os.geteuid() != 0 and helper and not os.stat(helper).st_mode & stat.S_ISUID:
+        return WorldUnavailable(f"{reason}; {helper} is not setuid", f"sudo chmod u+s {helper}")
+    remedy = "" if os.geteuid() == 0 else f"sudo {CALLED} ..."
+    return WorldUnavailable(f"{reason}; {IN_A_CONTAINER}", remedy)
+
+
+def unmount_stale() -> list[str]:
+    """Unmount the disks of killed daemons; return their mount points.
+
+    Those that we may not unmount are not ours: they belong to another user, or a user namespace got
+    a locked copy of them while their run was alive.
+    """
+    stale = []
+    for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n")[:-1]:
+        left, _, right = line.partition(" - ")
+        kind, label = right.split(" ")[:2]
+        if kind != FILE_SYSTEM:
+            continue
+        mount = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), left.split(" ")[4])
+        _, pid, started = label.split(":")
+        # The id of a live daemon in another process namespace looks dead, but it answers.
+        if start_ticks(int(pid)) != int(started) and not _answers(mount):
+            with suppress(WorldFailed):
+                _unmount(mount)
+                stale.append(mount)
+    return stale
+
+
+def _answers(mount: str) -> bool:
+    try:
+        os.statvfs(mount)  # unlike stat, never cached
+    except OSError:
+        return False
+    return True
+
+
+def remove_stale() -> list[str]:
+    """Remove the private folders of disks whose harness is dead; return them."""
+    stale = []
+    for folder in sorted(runtime_directory().glob(f"{_FOLDER_PREFIX}*.*-*")):
+        pid, _, started = folder.name.removeprefix(_FOLDER_PREFIX).partition("-")[0].partition(".")
+        if start_ticks(int(pid)) != int(started):
+            shutil.rmtree(folder, ignore_errors=True)
+            stale.append(str(folder))
+    return stale
+
+
+class PowerDisk:
+    """One disk: `source` holds the files (in ``source/files``), `mount` is the mount point.
+
+    `owner` (user, group) owns the root of the mount, by default the current user; set it if nodes
+    run as another user. `name_rule` says which sync makes file names durable: ``posix``, only an
+    fsync of their directory; ``ext4``, also each sync that commits the journal (`journal`).
+    With `zeros` a file can keep its new length, and have zeros in place of what was not synced.
+    Methods return when the daemon has carried them out, and raise WorldFailed if it does not
+    answer.
+    """
+
+    def __init__(
+        self,
+        source: Path,
+        mount: Path,
+        *,
+        owner: tuple[int, int] | None = None,
+        name_rule: NameRule = "posix",
+        zeros: bool = True,
+    ) -> None:
+        self.source = source.absolute()
+        self.mount = mount.absolute()
+        self._owner = owner
+        self._name_rule = name_rule
+        self._zeros = zeros
+        self.cache_s = 0.0
+        """For how long the kernel may remember names and attributes; set it before `start`."""
+        self._process: subprocess.Popen[str] | None = None
+        self._private: Path | None = None
+
+    def start(self) -> None:
+        """Mount the disk; make both directories if they are missing.
+
+        Raises WorldMissing and WorldFailed.
+        """
+        require_fuse()
+        if os.geteuid() != 0 and not os.path.exists("/etc/mtab"):
+            raise WorldUnavailable(
+                "/etc/mtab is missing, so fusermount3 could not unmount this user's disks",
+                "sudo ln -s /proc/mounts /etc/mtab",
+            )
+        unmount_stale()
+        remove_stale()
+        if os.path.ismount(self.mount):
+            raise WorldFailed(f"{self.mount} is already a mount point; choose another folder")
+        self.mount.mkdir(parents=True, exist_ok=True)
+        prefix = f"{_FOLDER_PREFIX}{os.getpid()}.{start_ticks(os.getpid())}-"
+        self._private = Path(tempfile.mkdtemp(prefix=prefix, dir=runtime_directory()))
+        with (self._private / "errors").open("wb") as errors:
+            self._process = subprocess.Popen(
+                self._command(self._private),
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=errors,
+                text=True,
+                start_new_session=True,
+                env={**os.environ, "PYTHONPATH": module_path()},
+            )
+        assert self._process.stdout is not None
+        if self._process.stdout.readline() != "ready\n":
+            self._process.wait(_END_TIMEOUT_S)
+            messages = self._messages()
+            self.close()
+            reason = messages[-1] if messages else "the daemon exited without a message"
+            if reason.startswith(_MOUNT_REFUSED):
+                raise _mount_refused(messages)
+            if "libfuse" in reason:
+                raise WorldUnavailable(f"disks cannot be mounted: {reason}")
+            raise WorldFailed(f"{self.mount}: cannot mount a disk that can lose power: {reason}")
+
+    def power_loss(self, seed: int | None = None, *, in_order: bool = False) -> None:
+        """Cut and restore the power.
+
+        `seed` draws which un-synced sectors and names survive (None: none). With `in_order`, and
+        always under the rule ``ext4``, an append has a gap only on a disk with `zeros`. Stop the
+        programs that have files open on the disk first: their handles become invalid. If a crash
+        point has cut the power already, it is only restored.
+        """
+        self._request(PowerLoss(seed, in_order))
+        time.sleep(2 * self.cache_s)  # the kernel rounds up
+
+    def power_on(self) -> None:
+        """Restore the power if a crash point has cut it."""
+        self._request(PowerOn())
+
+    def fault(self, fault: DeviceFault) -> None:
+        """Add a device fault."""
+        self._request(Fail(fault))
+
+    def heal(self) -> None:
+        """Remove all faults and the size limit.
+
+        Data of a failed fsync stays un-synced until the next power loss.
+        """
+        self._request(Heal())
+
+    def limit(self, room_bytes: int) -> None:
+        """Limit the total size of all files; 0 removes the limit. Existing files are kept."""
+        self._request(Limit(room_bytes))
+
+    def settle(self) -> None:
+        """Make everything durable that is on the disk now, as if all of it were fsynced."""
+        self._request(Settle())
+
+    def arm(self, crash: DiskCrash | None) -> int:
+        """Hold the program at an operation, see `next_strike`; None: disarm. Return the number of
+        strikes so far, with one that is not reported yet.
+        """
+        return int(self._request(Arm(crash)))
+
+    def next_strike(self) -> Strike | None:
+        """Wait until an armed crash holds the program; return None when the disk is closed.
+
+        Kill the program, then call `release`. Wait in a thread that does not use the disk itself.
+        """
+        process = self._process
+        try:
+            line = process.stdout.readline() if process and process.stdout else ""
+        except ValueError:
+            line = ""
+        return msgspec.json.decode(line, type=Strike) if line else None
+
+    def release(self) -> None:
+        """Let the held operation fail; its program must be dead."""
+        self._request(Release())
+
+    def ledger(self, since: int = 0, *, with_data: bool = True) -> list[LedgerRecord]:
+        """Return the ledger records after number `since`, oldest first; see `recorder`.
+
+        What was written can be many megabytes, and the caller stands still while they are sent.
+        """
+        reply = self._request(Ledger(since, with_data))
+        return msgspec.json.decode(reply, type=list[LedgerRecord])
+
+    def status(self) -> StatusReply:
+        """Return whether the power is off, and how often it was lost."""
+        return msgspec.json.decode(self._request(Status()), type=StatusReply)
+
+    def close(self) -> None:
+        """Unmount the disk and end the daemon.
+
+        The files stay in `source`. A second call does nothing.
+        """
+        process, self._process = self._process, None
+        if process is not None:
+            assert process.stdin is not None
+            process.stdin.close()
+            try:
+                process.wait(_END_TIMEOUT_S)
+            except subprocess.TimeoutExpired:
+                process.send_signal(signal.SIGKILL)
+                process.wait()
+            assert process.stdout is not None
+            process.stdout.close()
+            if os.path.ismount(self.mount) or _is_dead(self.mount):
+                _unmount(str(self.mount))
+        if self._private is not None:
+            shutil.rmtree(self._private)
+            self._private = None
+
+    def __enter__(self) -> Self:
+        """Start."""
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        """Close."""
+        self.close()
+
+    def _command(self, private: Path) -> list[str]:
+        folders = ["--source", str(self.source), "--mount", str(self.mount)]
+        owner = [] if self._owner is None else ["--owner", *map(str, self._owner)]
+        rule = ["--name-rule", self._name_rule, *([] if self._zeros else ["--no-zeros"])]
+        rule += ["--cache", str(self.cache_s)]
+        module = [sys.executable, "-P", "-m", "cluster.worlds.disks.mounted"]
+        return [*module, *folders, "--control", str(private / "control"), *rule, *owner]
+
+    def _messages(self) -> list[str]:
+        """Return the lines that the daemon wrote to standard error."""
+        assert self._private is not None
+        return (self._private / "errors").read_text(errors="replace").strip().splitlines()
+
+    def _request(self, request: Request) -> bytes:
+        """Send a request; return the JSON in the reply."""
+        if self._private is None:
+            raise WorldFailed(f"{self.mount}: the disk is not started")
+        try:
+            with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+                connection.settimeout(_REQUEST_TIMEOUT_S)
+                with short_name(self._private / "control") as name:
+                    connection.connect(name)
+                connection.sendall(msgspec.json.encode(request) + b"\n")
+                with connection.makefile("rb") as lines:
+                    reply = msgspec.json.decode(lines.readline(), type=Reply)
+        except (OSError, msgspec.DecodeError) as error:
+            raise WorldFailed(
+                f"{self.mount}: the daemon of the disk does not answer: {error}"
+            ) from error
+        if reply.error:
+            raise WorldFailed(f"{self.mount}: {reply.error}")
+        return bytes(reply.value)
+
+
+def _unmount(mount: str) -> None:
+    """Unmount a disk, even if it is in use, unless another harness has done so meanwhile. Raises
+    WorldFailed.
+    """
+    done = subprocess.run(
+        ["fusermount3", "-u", "-z", mount], capture_output=True, text=True, check=False
+    )
+    if done.returncode != 0 and (os.path.ismount(mount) or _is_dead(Path(mount))):
+        raise WorldFailed(f"{mount}: cannot be unmounted: {done.stderr.strip()}")
+
+
+def _is_dead(mount: Path) -> bool:
+    """Return whether the daemon of a mount has exited ("transport endpoint is not connected")."""
+    try:
+        mount.stat()
+    except FileNotFoundError:
+        return False
+    except OSError:
+        return True
+    return False

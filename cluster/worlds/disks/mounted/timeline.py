@@ -1,0 +1,87 @@
+"""Lets a sync take effect at its end, but as of its beginning. Pure; a file is its inode number.
+
+While a sync of a file runs, the steps of that file are applied to `UnsyncedBytes` and also noted.
+When the sync ends, they are applied again from the state before them, with the sync in its place.
+So what was written meanwhile stays un-synced, however syncs, ranges and truncates overlap.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from cluster.worlds.disks.mounted.unsynced_bytes import FileState, UnsyncedBytes
+
+_STEPS_MAX = 1 << 14
+"""With more noted steps of one file, its waiting syncs count as written back."""
+
+
+class Step:
+    """A change of the un-synced bytes of `file`. One that `waits` has its place, but no effect."""
+
+    __slots__ = ("action", "file", "waits")
+
+    def __init__(self, file: int, action: Callable[[], object] | None, *, waits: bool) -> None:
+        self.file, self.action, self.waits = file, action, waits
+
+
+class Timeline:
+    """The order of the steps of each file. Change `content` only through this."""
+
+    def __init__(self, content: UnsyncedBytes) -> None:
+        self._content = content
+        self._steps: dict[int, list[Step]] = {}
+        """File -> its steps from the oldest that waits."""
+        self._before: dict[int, FileState] = {}
+        """File -> its state before these steps, once one of them has changed it."""
+
+    def now(self, file: int, action: Callable[[], object]) -> None:
+        """Carry out `action`, which changes the un-synced bytes of `file`."""
+        if file not in self._steps:
+            action()
+            return
+        written_back = self._content.written_back
+        self._add(Step(file, action, waits=False))
+        if len(self._steps[file]) > _STEPS_MAX or self._content.written_back > written_back:
+            self.finish(self._steps[file])
+
+    def later(self, file: int, action: Callable[[], object]) -> Step:
+        """Keep the present place for `action`, until `finish` or `cancel`."""
+        self._add(step := Step(file, action, waits=True))
+        return step
+
+    def finish(self, steps: Iterable[Step]) -> None:
+        """Carry out those of `steps` that still wait, each in its place."""
+        files: dict[int, None] = {}
+        for step in steps:
+            if step.waits:
+                step.waits, files[step.file] = False, None
+        written_back = self._content.written_back
+        for file in files:
+            if file in self._before:
+                self._content.restore(file, self._before.pop(file))
+            for step in self._steps.pop(file):
+                self._add(step)
+        self._content.written_back = written_back  # it was counted the first time
+
+    def cancel(self, steps: list[Step]) -> None:
+        """Give up the places of `steps`."""
+        for step in steps:
+            step.action = None if step.waits else step.action
+        self.finish(steps)
+
+    def forget(self, only: int | None = None) -> None:
+        """Drop the steps of `only` a deleted file, or after a power loss those of all."""
+        for file in [one for one in self._steps if only in (None, one)]:
+            self._before.pop(file, None)
+            for step in self._steps.pop(file):
+                step.waits = False
+
+    def _add(self, step: Step) -> None:
+        if step.waits:
+            self._steps.setdefault(step.file, []).append(step)
+        elif step.action is not None:
+            if step.file in self._steps:
+                if step.file not in self._before:
+                    self._before[step.file] = self._content.state(step.file)
+                self._steps[step.file].append(step)
+            step.action()

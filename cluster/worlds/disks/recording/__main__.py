@@ -1,0 +1,48 @@
+"""Records processes that were started elsewhere, one after the other.
+
+``python -m cluster.worlds.disks.recording FOLDER DATA TRACEBACKS`` reads the id of a process from
+each line of standard input, and prints an empty line once it traces that; it follows it until it
+ends. At the end of the input it prints the pickled `Recording`, or the error.
+"""
+
+from __future__ import annotations
+
+import pickle
+import resource
+import sys
+
+from cluster.worlds.disks.recording.calls import Calls
+from cluster.worlds.disks.recording.files import Files
+from cluster.worlds.disks.recording.operations import Recording, TooLong
+from cluster.worlds.disks.recording.stacks import Stacks
+
+
+def record(folder: str, data: str, tracebacks: str) -> Recording:
+    """Record the changes below `folder`, with their bytes in the file `data`."""
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    with open(data, "wb") as file:
+        files = Files(folder, file)
+        files.scan()
+        calls = Calls(files, Stacks(tracebacks), filtered=False)
+        for line in sys.stdin:
+            calls.tracer.attach(int(line))
+            sys.stdout.buffer.write(b"\n")
+            sys.stdout.buffer.flush()
+            calls.tracer.run(int(line))
+            calls.tracer.kill_all()
+        return calls.recording(data)
+
+
+def main() -> None:
+    """Record, and print the result."""
+    result: object
+    try:
+        result = record(*sys.argv[1:])
+    except (OSError, TooLong) as error:
+        result = error
+    pickle.dump(result, sys.stdout.buffer)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,182 @@
+"""The files below the recorded folder, and the operations on them so far."""
+
+from __future__ import annotations
+
+import os
+import stat
+import time
+from typing import Any, BinaryIO
+
+import msgspec
+
+from cluster.worlds.disks.mounted.sparse_file import undo_of
+from cluster.worlds.disks.recording.operations import ROOT, Kind, Operation, Place, TooLong
+
+OPERATIONS_MAX = 200_000
+DATA_BYTES_MAX = 512 << 20
+"""Limits of a recording, the files that it begins with included."""
+OUTPUTS_IN_A_ROW = 4
+UNNAMED = "(unnamed)"
+"""In place of the name of a file that has had none yet."""
+
+
+class File:
+    """A file, folder or symbolic link. Its open `descriptor` keeps the inode from being reused."""
+
+    def __init__(self, number: int, descriptor: int, place: Place) -> None:
+        self.number, self.descriptor = number, descriptor
+        self.place = place
+        """Its newest name."""
+        found = os.fstat(descriptor)
+        self.identity = (found.st_dev, found.st_ino)
+        self.is_folder = stat.S_ISDIR(found.st_mode)
+
+    @property
+    def size(self) -> int:
+        return os.fstat(self.descriptor).st_size
+
+
+class Files:
+    """The recording of `folder` as it grows; bytes go to the file `data`. Methods raise TooLong."""
+
+    def __init__(self, folder: str, data: BinaryIO) -> None:
+        self.operations: list[Operation] = []
+        self._data = data
+        self._line_is_open = False
+        self._by_identity: dict[tuple[int, int], File] = {}
+        self._by_number: dict[int, File] = {}
+        self._names: dict[Place, File] = {}
+        self._root = self._open(folder, (0, ""))
+        self._folder = folder
+
+    def close(self) -> None:
+        """Close all descriptors."""
+        for file in self._by_number.values():
+            os.close(file.descriptor)
+
+    def scan(self) -> None:
+        """Add the operations that make what the folder holds now, and a sync of all."""
+        self.add("chmod", self._root, mode=stat.S_IMODE(os.stat(self._folder).st_mode))
+        waiting = [(self._root, self._folder)]
+        while waiting:
+            parent, folder = waiting.pop()
+            for name in sorted(os.listdir(folder)):
+                path = f"{folder}/{name}"
+                known = self.at(path, follow=False)
+                file = self.named(path, (parent.number, name))
+                if file is not None and file.is_folder:
+                    waiting.append((file, path))
+                elif file is not None and not known and not os.path.islink(path):
+                    self.add("truncate", file, offset=file.size)
+                    for first, _, _, data in undo_of(file.descriptor, (0, file.size), file.size):
+                        if data:
+                            self.add("write", file, bytes(data), offset=first)
+        self.add("sync")
+
+    def at(self, path: str, *, follow: bool = True) -> File | None:
+        """Return what is at `path`, if it is recorded."""
+        try:
+            found = os.stat(path, follow_symlinks=follow)
+        except (OSError, ValueError):
+            return None
+        return self._by_identity.get((found.st_dev, found.st_ino))
+
+    def is_root(self, path: str) -> bool:
+        """Return whether `path` is the name of the folder itself."""
+        return self.at(path.rstrip("/"), follow=False) is self._root
+
+    def shares_disk(self, path: str) -> bool:
+        """Return whether `path` is on the file system of the folder."""
+        return os.path.exists(path) and os.stat(path).st_dev == self._root.identity[0]
+
+    def place_of(self, path: str) -> Place | None:
+        """Return folder and name of `path`, if that folder is recorded."""
+        parent, _, name = path.rstrip("/").rpartition("/")
+        folder = self.at(f"{parent}/")
+        return None if folder is None else (folder.number, name)
+
+    def named(self, path: str, place: Place, **more: Any) -> File | None:
+        """Add the new name `place`, which `path` leads to. Sockets and pipes are left out."""
+        mode = os.lstat(path).st_mode
+        file = self.at(path, follow=False)
+        kind: Kind = "link"
+        if file is None:
+            if not (stat.S_ISREG(mode) or stat.S_ISDIR(mode) or stat.S_ISLNK(mode)):
+                return None
+            file = self._open(path, place, is_link=stat.S_ISLNK(mode))
+            kind = "mkdir" if file.is_folder else "symlink" if stat.S_ISLNK(mode) else "create"
+        file.place, self._names[place] = place, file
+        source = os.readlink(path) if kind == "symlink" else ""
+        self.add(kind, file, place=place, mode=stat.S_IMODE(mode), source=source, **more)
+        return file
+
+    def unnamed(self, link: str, folder: File) -> None:
+        """Add a file that O_TMPFILE has made in `folder`; `link` in /proc leads to it."""
+        file = self._open(link, (folder.number, UNNAMED))
+        self.add("tmpfile", file, mode=stat.S_IMODE(os.fstat(file.descriptor).st_mode))
+
+    def exchanged(self, one: Place, other: Place, **more: Any) -> None:
+        """Add an exchange of two names."""
+        first, second = self._names.get(one), self._names.get(other)
+        if first is None or second is None:  # a socket or pipe
+            self.renamed(*((one, other) if first else (other, one)), **more)
+        elif first is not second:
+            first.place, second.place = other, one
+            self._names |= {other: first, one: second}
+            self.add("exchange", first, place=other, old_place=one, source=self._path(one), **more)
+
+    def renamed(self, old: Place, new: Place, **more: Any) -> None:
+        """Add a rename within the folder."""
+        file = self._names.get(old)
+        if file is not None and self._names.get(new) is not file:
+            source = self._path(old)
+            file.place, self._names[new] = new, self._names.pop(old)
+            self.add("rename", file, place=new, old_place=old, source=source, **more)
+
+    def removed(self, place: Place, **more: Any) -> None:
+        """Add the removal of a name."""
+        if (file := self._names.pop(place, None)) is not None:
+            file.place = place
+            self.add("rmdir" if file.is_folder else "unlink", file, place=place, **more)
+            if os.fstat(file.descriptor).st_nlink:
+                file.place = next((at for at, one in self._names.items() if one is file), place)
+
+    @property
+    def joins_output(self) -> bool:
+        """Whether an output now counts with the one before: no crash falls into a line, or between
+        many outputs in a row.
+        """
+        last = self.operations[-OUTPUTS_IN_A_ROW:]
+        return self._line_is_open or [one.kind for one in last].count("output") == OUTPUTS_IN_A_ROW
+
+    def add(self, kind: Kind, file: File | None = None, data: bytes = b"", **more: Any) -> None:
+        """Add an operation; `more` are its other fields."""
+        if data:
+            more |= {"data_at": self._data.tell(), "length": len(data)}
+            self._data.write(data)
+        if file is not None:
+            more |= {"file": file.number, "path": self._path(file.place)}
+        operation = Operation(kind, at_ns=time.monotonic_ns(), **more)
+        if kind == "output" and self.joins_output:
+            earlier = self.operations.pop()
+            operation = msgspec.structs.replace(earlier, length=earlier.length + len(data))
+        self._line_is_open = kind == "output" and not data.endswith(b"\n")
+        self.operations.append(operation)
+        if len(self.operations) > OPERATIONS_MAX:
+            raise TooLong(f"{OPERATIONS_MAX:,} operations")
+        self.make_room(0)
+
+    def make_room(self, size: int) -> None:
+        """Make sure that `size` more bytes fit into the recording."""
+        if self._data.tell() + size > DATA_BYTES_MAX:
+            raise TooLong(f"{DATA_BYTES_MAX >> 20} MiB of written data")
+
+    def _path(self, place: Place) -> str:
+        folder, name = place
+        return name if folder <= ROOT else f"{self._path(self._by_number[folder].place)}/{name}"
+
+    def _open(self, path: str, place: Place, *, is_link: bool = False) -> File:
+        link = os.O_PATH | os.O_NOFOLLOW if is_link else 0
+        file = File(len(self._by_number) + ROOT, os.open(path, os.O_RDONLY | link), place)
+        self._by_number[file.number] = self._by_identity[file.identity] = file
+        return file

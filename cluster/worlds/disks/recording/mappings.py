@@ -1,0 +1,70 @@
+"""Writes through shared memory. They make no system call, so files are compared with copies."""
+
+from __future__ import annotations
+
+import os
+from functools import partial
+
+from cluster.worlds.disks.mapped_files import MappedFile
+from cluster.worlds.disks.mounted.caller import mapped_span
+from cluster.worlds.disks.mounted.spans import PAGE_BYTES, Span
+from cluster.worlds.disks.recording.files import UNNAMED, File, Files
+from cluster.worlds.disks.recording.tracer import Call, Tracer
+from cluster.worlds.linux.abi import read_file
+
+_COMPARISONS_MAX = 5
+
+
+class Mappings:
+    """The files that a program has mapped from a descriptor that can write."""
+
+    def __init__(self, files: Files, tracer: Tracer) -> None:
+        self._files, self._tracer = files, tracer
+        self._mapped: dict[File, MappedFile] = {}
+
+    def has(self, file: File) -> bool:
+        """Return whether `file` was mapped."""
+        return file in self._mapped
+
+    def add(self, file: File, *, writable: bool) -> None:
+        """Note a new mapping."""
+        mapped = self._mapped.setdefault(file, MappedFile(file.descriptor))
+        if writable and not mapped.writable:
+            mapped.writable = True
+            mapped.copy()
+
+    def protect(self, call: Call, address: int, size: int) -> None:
+        """Note that memory becomes writable."""
+        if not all(mapped.writable for mapped in self._mapped.values()):
+            for file, _ in self.at(call, address, size):
+                self.add(file, writable=True)
+
+    def at(self, call: Call, address: int, size: int) -> list[tuple[File, Span]]:
+        """Return the files that a thread has at these addresses, each with its bytes."""
+        maps = os.fsdecode(read_file(f"/proc/{call.thread}/maps")) if self._mapped else ""
+        addresses = (address, address + size + -size % PAGE_BYTES)
+        spans = ((file, mapped_span(maps, file.identity[1], addresses)) for file in self._mapped)
+        return [(file, span) for file, span in spans if span is not None]
+
+    def changed(self, file: File, *span: Span) -> None:
+        """Note that a system call has changed `span` of a file, or any part."""
+        if file in self._mapped:
+            self._mapped[file].copy(*span)
+
+    def compare(self) -> None:
+        """Add a write for each page that has changed.
+
+        Other threads go on writing, so only a comparison that finds nothing shows one moment.
+        """
+        for _ in range(_COMPARISONS_MAX if len(self._tracer.threads) > 1 else 1):
+            before = len(self._files.operations)
+            for file, mapped in [*self._mapped.items()]:
+                mapped.compare(partial(self._written, file))
+                if not os.fstat(file.descriptor).st_nlink and file.place[1] != UNNAMED:
+                    del self._mapped[file]
+            if len(self._files.operations) == before:
+                return
+
+    def _written(self, file: File, span: Span, _: bytes) -> None:
+        data = os.pread(file.descriptor, span[1] - span[0], span[0])
+        self._files.add("write", file, data, offset=span[0], mapped=True)

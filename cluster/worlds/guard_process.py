@@ -1,0 +1,39 @@
+"""The program of a `cluster.worlds.linux.guard.Guard`: it waits for the end of its input, and then
+undoes what killed runs have left on this machine.
+"""
+
+import sys
+import time
+from contextlib import closing
+
+from cluster.worlds.disks.mounted.power_disk import remove_stale, unmount_stale
+from cluster.worlds.linux.cleanup import end_leftovers, runtime_directory
+from cluster.worlds.linux.guard import CONTAINERS
+from cluster.worlds.linux.repair_journal import changes_directory, repair
+
+_SETTLE_S = 0.2
+"""Time for the kernel to end the children of the process."""
+
+
+def main() -> None:
+    """Wait for the end of the process, and undo its changes."""
+    sys.stdin.buffer.read()
+    time.sleep(_SETTLE_S)
+    end_leftovers(runtime_directory())
+    repair(changes_directory())
+    unmount_stale()
+    remove_stale()
+    if CONTAINERS in sys.argv:
+        _remove_containers()  # last: it fails where the daemon cannot be reached
+
+
+def _remove_containers() -> None:
+    from cluster.worlds.hosts.docker.cleanup import remove_leftovers  # noqa: PLC0415 - an extra
+    from cluster.worlds.hosts.docker.daemon import connect  # noqa: PLC0415
+
+    with closing(connect()) as client:
+        remove_leftovers(client)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,1 @@
+"""Containers as hosts: the daemon, images, networks, and the removal of what runs have left."""

@@ -1,0 +1,109 @@
+"""`ComposeHost`: a host whose program is the container of a compose file.
+
+The container is started again after each end, so its files outlast a restart. Docker keeps them,
+and only volumes are on the node's disk. No volume of Docker is made: each is a folder of that disk.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from cluster.systems.compose import deployment
+from cluster.systems.compose.settings import is_spared
+from cluster.worlds.assertion_writes import MOUNTED_FILE
+from cluster.worlds.hosts.docker.further_command import FurtherCommand
+from cluster.worlds.hosts.docker.system_host import ContainerHost
+from cluster.worlds.hosts.docker.system_program import ContainerProgram
+from cluster.worlds.hosts.namespaces.process import RunningProgram
+from cluster.worlds.images.node_files import FILLED, NodeFiles, Site, filled
+from cluster.worlds.linux.limits import limit_open_files
+
+if TYPE_CHECKING:
+    from docker.models.containers import Container
+
+
+def without_volumes(containers: Mapping[str, deployment.Container]) -> list[str]:
+    """Return the nodes from which a power loss can take nothing."""
+    return [
+        node
+        for node, container in containers.items()
+        if all(one.kind == "tmpfs" or one.read_only or one.kept_by for one in container.mounts)
+    ]
+
+
+def limit_of_power_losses(containers: Mapping[str, deployment.Container]) -> str:
+    """Return what the verdict says about power losses in this world."""
+    bare = [node for node in without_volumes(containers) if not is_spared(containers[node])]
+    named = f", and there is none on {', '.join(bare)}" if bare else ""
+    return f"in docker a power loss reaches only volumes{named}"
+
+
+class ComposeHost(ContainerHost):
+    """Call `fill` once its disk is mounted."""
+
+    files: NodeFiles
+    _newest: ContainerProgram | None = None
+    _made_for: object = None
+    """The command and the variables of the container of `_newest`."""
+
+    def fill(self, site: Site) -> None:
+        """Give the volumes their first content. Raises WorldFailed."""
+        self.files = filled(self.name, site, self.disk.source, only_mounts=True)
+
+    def expect_assertions(self) -> Path:
+        return Path("/", MOUNTED_FILE)
+
+    async def terminate(self) -> None:
+        """Send the container's signal to its command alone, as Docker does."""
+        if self._newest is not None:
+            self._newest.signal_command(self.files.container.stop_signal)
+
+    def _launch_container(
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
+    ) -> RunningProgram:
+        if self.is_running:
+            return self._launch_inside(command, environment, self.log)
+        if not (self.disk.source / "files" / FILLED).exists():  # it was wiped
+            self.files.fill(only_mounts=True)
+            self._made_for = None
+        if is_hook:
+            return self._start(self._new_container(command, environment))
+        if self._newest is not None and self._made_for == (command, environment):
+            self._newest.await_container()
+            container = self._newest.container
+        else:
+            container = self._new_container(command, environment)
+        self._newest, self._made_for = self._start(container, is_kept=True), (command, environment)
+        for pid in self._newest.members() if self._limits.open_files else ():
+            limit_open_files(pid, self._limits.open_files)
+        return self._newest
+
+    def _launch_inside(
+        self, command: Sequence[str], environment: Mapping[str, str], output: Path
+    ) -> FurtherCommand:
+        assert self._newest is not None, "a program runs"
+        return FurtherCommand(self._place.client, self._newest, command, environment, output)
+
+    def _new_container(self, command: Sequence[str], environment: Mapping[str, str]) -> Container:
+        from docker.types import Mount  # noqa: PLC0415 - an extra
+
+        wanted = self.files.container
+        assertions = (str(self.disk.mount / MOUNTED_FILE), str(self.expect_assertions()), False)
+        mounts = [*self.files.mounts(), assertions]
+        return self._create(
+            wanted.image_id,
+            command,
+            environment={**wanted.environment, **environment},
+            user=wanted.user,
+            group_add=[*wanted.further_groups],
+            working_dir=wanted.folder,
+            read_only=wanted.read_only,
+            mounts=[
+                Mount(target, source, type="bind", read_only=is_read_only)
+                for source, target, is_read_only in mounts
+                if source
+            ],
+            tmpfs={target: "exec,mode=1777" for source, target, _ in mounts if not source},
+        )

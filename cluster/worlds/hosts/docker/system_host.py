@@ -1,0 +1,146 @@
+"""`ContainerHost`: a host that starts each program in a new container.
+
+A node's folder has the same short path in the container as here, and its disk is mounted in it.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import tarfile
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.docker.cleanup import labels
+from cluster.worlds.hosts.docker.system_program import ContainerProgram
+from cluster.worlds.hosts.docker.waits import waiting_for_docker
+from cluster.worlds.hosts.namespaces.process import RunningProgram
+from cluster.worlds.hosts.namespaces.program_host import ProgramHost
+from cluster.worlds.linux.limits import GroupLimits, group_of
+from cluster.worlds.linux.repair_journal import ChangeLog
+from cluster.worlds.world import Limits
+
+if TYPE_CHECKING:
+    from docker import DockerClient
+    from docker.models.containers import Container
+    from docker.types import Mount
+
+_SHARED_MEMORY = "1g"
+
+
+class Place(NamedTuple):
+    """Where the containers of a node are made."""
+
+    client: DockerClient
+    run: str
+    holder: str
+    """The container whose network they use."""
+    image: str
+    readable: Sequence[Mount]
+
+
+class ContainerHost(ProgramHost):
+    """The host of one node."""
+
+    def __init__(
+        self, name: str, address: str, *, place: Place, changes: ChangeLog, **disk: Any
+    ) -> None:
+        """`disk` are the other arguments of `ProgramHost`."""
+        super().__init__(name, address, **disk)
+        self._place, self._changes = place, changes
+        self._group: GroupLimits | None = None
+
+    def _launch(
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
+    ) -> RunningProgram:
+        with waiting_for_docker(f"start {self.name}"):
+            return self._launch_container(command, user, environment, is_hook=is_hook)
+
+    def _launch_container(
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
+    ) -> RunningProgram:
+        from docker.types import Mount, Ulimit  # noqa: PLC0415 - an extra
+
+        self.data.parent.chmod(0o755)
+        if user:
+            os.chown(self.data, *self._ids_of(user))
+        files = self._limits.open_files
+        own = Mount(str(self.folder), str(self.log.parent), type="bind")
+        container = self._create(
+            self._place.image,
+            command,
+            user=user or "0:0",
+            environment=dict(environment),
+            mounts=[*self._place.readable, own],
+            working_dir=str(self.data),
+            security_opt=["no-new-privileges"],
+            ulimits=[Ulimit(name="nofile", soft=files)] if files else None,
+        )
+        return self._start(container)
+
+    def _create(self, image: str, command: Sequence[str], **options: Any) -> Container:
+        """Make a container of the run in the network of this host. Raises WorldFailed."""
+        from docker.errors import APIError  # noqa: PLC0415 - an extra
+        from docker.types import LogConfig  # noqa: PLC0415 - an extra
+
+        try:
+            return self._place.client.containers.create(
+                image,
+                entrypoint=[*command],
+                labels=labels(self._place.run),
+                network_mode=f"container:{self._place.holder}",
+                userns_mode="host",
+                shm_size=_SHARED_MEMORY,
+                log_config=LogConfig(type="none"),
+                healthcheck={"test": ["NONE"]},  # the world asks when it wants to know
+                **options,
+            )
+        except APIError as error:
+            raise WorldFailed(
+                f"Docker makes no container for {self.name}: {error.explanation}"
+            ) from None
+
+    def _start(self, container: Container, *, is_kept: bool = False) -> ContainerProgram:
+        program = ContainerProgram(container, self.log, is_kept=is_kept)
+        self._group = None
+        self._limit_group(program, self._limits)
+        return program
+
+    def _limit_group(self, program: RunningProgram | None, limits: Limits) -> None:
+        if program is None:
+            return
+        if self._group is None:
+            if not limits.cpu_percent and not limits.memory_bytes:
+                return
+            try:
+                membership = Path(f"/proc/{program.pid}/cgroup").read_text()
+            except OSError:
+                return
+            self._group = GroupLimits(group_of(membership), self._changes)
+        self._group.apply(limits)
+
+    def _ids_of(self, user: str) -> tuple[int, int]:
+        """Return the ids of user and group. Raises WorldFailed for an unknown user."""
+        if user.isdecimal():
+            return int(user), int(user)
+        if user not in self._users:
+            raise WorldFailed(
+                f"the image {self._place.image} has no user {user!r}: create it there"
+            )
+        return self._users[user]
+
+    @cached_property
+    def _users(self) -> dict[str, tuple[int, int]]:
+        """The users of the image; nothing is started to read them."""
+        container = self._create(self._place.image, ["true"])
+        try:
+            pieces, _ = container.get_archive("/etc/passwd")
+            with tarfile.open(fileobj=io.BytesIO(b"".join(pieces))) as archive:
+                file = archive.extractfile("passwd")
+                rows = [line.decode().split(":") for line in file or ()]
+        finally:
+            container.remove(v=True)
+        return {row[0]: (int(row[2]), int(row[3])) for row in rows if len(row) > 3}

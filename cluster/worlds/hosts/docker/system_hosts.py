@@ -1,0 +1,296 @@
+"""Containers as the hosts of a system's nodes. Implements `SystemHosts` of
+`cluster.worlds.system.hosts`.
+
+Each node has one container that holds its address and does nothing, and others for its programs
+(`system_host`, `compose_host`). Programs reach the other nodes and this machine, and nothing else.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+import time
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from zlib import crc32
+
+from cluster.node_names import OWN, service_of
+from cluster.systems.compose import deployment
+from cluster.systems.compose.shared_networks import SharedNetworks
+from cluster.worlds.disks.mounted.power_disk import NameRule, require_fuse
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.docker.base import base_image
+from cluster.worlds.hosts.docker.cleanup import labels, remove_leftovers, remove_run
+from cluster.worlds.hosts.docker.command_output import output_of
+from cluster.worlds.hosts.docker.compose_host import ComposeHost
+from cluster.worlds.hosts.docker.daemon import (
+    connect,
+    require_daemon_here,
+    require_host,
+    require_visible,
+)
+from cluster.worlds.hosts.docker.network import (
+    SubnetBusy,
+    bridge_of,
+    interface_of,
+    joining,
+    make_fixed_network,
+    make_network,
+)
+from cluster.worlds.hosts.docker.stale_rules import remove_stale_rules
+from cluster.worlds.hosts.docker.system_host import ContainerHost, Place
+from cluster.worlds.hosts.docker.waits import waiting_for_docker
+from cluster.worlds.images.cache import images_for
+from cluster.worlds.images.node_files import Site
+from cluster.worlds.linux.guard import Guard
+from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
+from cluster.worlds.linux.short_path import short_path
+from cluster.worlds.network.faults import HostNetwork
+from cluster.worlds.system.programs import portable
+
+if TYPE_CHECKING:
+    from docker import DockerClient
+    from docker.models.containers import Container
+    from docker.models.networks import Network
+    from docker.types import Mount
+
+_SUBNET_S = 300
+"""How long a run waits for another that has the same fixed addresses."""
+
+
+class ContainerHosts:
+    """The hosts of one run."""
+
+    def __init__(
+        self,
+        nodes: Sequence[str],
+        directory: Path,
+        *,
+        image: str,
+        service_images: Mapping[str, str] = {},
+        files: Path | None = None,
+        name_rule: NameRule = "ext4",
+        zeros: bool = True,
+        seed: int = 0,
+        containers: Mapping[str, deployment.Container] = {},
+    ) -> None:
+        """`image` is that of the system's own nodes. `files` is a folder that programs may read,
+        at the same path as here.
+
+        For the others see `cluster.worlds.hosts.namespaces.hosts.IsolatedHosts`.
+        """
+        self.hosts: Mapping[str, ContainerHost] = {}
+        self._nodes = tuple(nodes)
+        self._directory = directory.absolute()
+        self._images = {OWN: image, **service_images}
+        self._files = files
+        self._name_rule: NameRule = name_rule
+        self._zeros = zeros
+        self._seed = seed
+        self._containers = containers
+        self._run = f"{directory.name}-{secrets.token_hex(4)}"
+        self._network: HostNetwork | None = None
+        self._client: DockerClient | None = None
+        self._undo = ExitStack()
+
+    @property
+    def network(self) -> HostNetwork:
+        """The faults of the network; only after `open`."""
+        assert self._network is not None, "`open` comes first"
+        return self._network
+
+    async def open(self) -> None:
+        require_host()
+        require_fuse()
+        self._client = connect()
+        self._undo.callback(Guard(containers=True).dismiss)
+        try:
+            network, addresses = await self._await_network(self._client)
+            await asyncio.to_thread(self._open, self._client, network, addresses)
+            await asyncio.gather(
+                *(asyncio.to_thread(host.disk.start) for host in self.hosts.values())
+            )
+            await asyncio.to_thread(self._fill_volumes)
+        except Exception:  # after a cancellation threads still work, so the world closes later
+            self.close()
+            raise
+
+    def close(self) -> None:
+        """See `SystemHosts`. The files of each disk stay in ``data``."""
+        self._undo.close()
+        if self._client is not None:
+            # Again, for a container that was being made meanwhile.
+            remove_run(self._client, self._run)
+            self._client.close()
+
+    def command(self, command: Sequence[str], install: str) -> list[str]:
+        """See `SystemHosts`. The container finds the program; its Python is not ours."""
+        return [*command] if self._containers else portable(command)
+
+    def version(self, command: Sequence[str], service: str = OWN) -> str:
+        if not command:
+            return ""
+        client = connect()
+        try:
+            output = output_of(
+                client,
+                self._images[service],
+                self._run,
+                stderr=True,
+                entrypoint=portable(command),
+                userns_mode="host",
+                mounts=self._readable(),
+            )
+        except WorldFailed:
+            return ""
+        finally:
+            client.close()
+        return output.strip().partition("\n")[0]
+
+    async def _await_network(self, client: DockerClient) -> tuple[Network, dict[str, str]]:
+        self._undo.callback(remove_run, client, self._run)
+        end_s = time.monotonic() + _SUBNET_S
+        with waiting_for_docker(f"provide the subnet of {', '.join(self._nodes)}"):
+            while True:
+                try:
+                    return await asyncio.to_thread(self._make_network, client)
+                except SubnetBusy:
+                    if time.monotonic() > end_s:
+                        raise
+                await asyncio.sleep(1)
+
+    def _make_network(self, client: DockerClient) -> tuple[Network, dict[str, str]]:
+        require_daemon_here(client)
+        repair(changes_directory())
+        remove_leftovers(client)
+        remove_stale_rules()
+        chosen: dict[str, str] = {}
+        if gateway := deployment.gateway_of(self._containers):
+            network = make_fixed_network(client, self._run, gateway)
+        else:
+            network, chosen = make_network(client, self._run, self._nodes, internal=True)
+        return network, deployment.placed(chosen, self._containers)
+
+    def _open(self, client: DockerClient, network: Network, addresses: Mapping[str, str]) -> None:
+        owner = SharedNetworks(self._containers).owner
+        owners = [node for node in self._nodes if owner(node) == node]
+        base = base_image(client, os.environ.get("REPRISE_BASE_IMAGE", ""), lambda _line: None)
+
+        def hold(node: str) -> Container:
+            with waiting_for_docker(f"give {node} its address"):
+                return _hold_address(
+                    client,
+                    node,
+                    base,
+                    run=self._run,
+                    network=str(network.name),
+                    address=addresses[node],
+                    **self._names(node, addresses),
+                )
+
+        with ThreadPoolExecutor(max_workers=len(self._nodes)) as pool:
+            holders = dict(zip(owners, pool.map(hold, owners), strict=True))
+        changes = ChangeLog(changes_directory(), self._run)
+        self._undo.callback(changes.close)
+        self._network = HostNetwork(
+            {node: interface_of(holder, addresses[node]) for node, holder in holders.items()},
+            label=f"{crc32(self._run.encode()):08x}",
+            namespace="",
+            changes=changes,
+            seed=self._seed,
+            bridge=bridge_of(network),
+        )
+        self._undo.callback(self._network.close)
+        short = short_path(self._directory / "nodes", changes)
+        self.hosts = {
+            node: self._make_host(
+                client,
+                node,
+                holders[owner(node)],
+                address=addresses[node],
+                seen_as=short / node,
+                changes=changes,
+            )
+            for node in self._nodes
+        }
+        for host in self.hosts.values():
+            self._undo.callback(host.close)
+            host.tear_by(self._seed)
+
+    def _make_host(
+        self, client: DockerClient, node: str, holder: Container, **given: Any
+    ) -> ContainerHost:
+        """Return the host of a node whose address `holder` has."""
+        place = Place(
+            client, self._run, str(holder.id), self._images[service_of(node)], self._readable()
+        )
+        kind = ComposeHost if self._containers else ContainerHost
+        folder = self._directory / "nodes" / node
+        return kind(
+            node, place=place, folder=folder, name_rule=self._name_rule, zeros=self._zeros, **given
+        )
+
+    def _fill_volumes(self) -> None:
+        addresses = {node: host.address for node, host in self.hosts.items()}
+        images, nodes = images_for(self._containers), self._directory / "nodes"
+        site = Site(self._containers, images, addresses, lambda node: str(nodes / node / "data"))
+        for host in self.hosts.values():
+            if isinstance(host, ComposeHost):
+                host.fill(site)
+
+    def _names(self, node: str, addresses: Mapping[str, str]) -> dict[str, Any]:
+        """Return the options for the host name and /etc/hosts, which programs get of the holder."""
+        if not self._containers:
+            return {"hostname": node, "extra_hosts": dict(addresses)}
+        lines = map(
+            str.split, deployment.hosts_file(node, self._containers, addresses).splitlines()
+        )
+        own = self._containers[node]
+        return {
+            "hostname": own.names[0],
+            "aliases": (*own.names, *own.generated_names),  # for Docker's resolver
+            "extra_hosts": [f"{name}:{address}" for address, *names in lines for name in names],
+        }
+
+    def _readable(self) -> list[Mount]:
+        """Return the mount of the folder that programs may read."""
+        from docker.types import Mount  # noqa: PLC0415 - an extra
+
+        if self._files is None or self._files == Path("/"):
+            return []
+        given = Mount(str(self._files), str(self._files), type="bind", read_only=True)
+        given["BindOptions"] = {"NonRecursive": True}
+        return [given]
+
+
+def _hold_address(
+    client: DockerClient,
+    node: str,
+    image: str,
+    *,
+    run: str,
+    network: str,
+    address: str,
+    aliases: Sequence[str] = (),
+    **names: Any,
+) -> Container:
+    """Start the container that holds the address of a node."""
+    container = client.containers.create(
+        image,
+        entrypoint=["sleep", "infinity"],
+        name=f"reprise-{run}-{node}",
+        labels=labels(run),
+        user="65534:65534",
+        cap_drop=["ALL"],
+        dns=["127.0.0.1"],
+        **joining(client, network, address, aliases),
+        **names,
+    )
+    container.start()
+    container.reload()
+    require_visible(container)  # its network gets our rules, and programs are signalled like it
+    return container

@@ -1,0 +1,87 @@
+"""Wheels of a node's program and its dependencies, for the Python of a base image.
+
+They are made on this machine, so that building the image needs no network. Dependencies have the
+same versions as those of the harness, so that bugs found in simulation are searched for with the
+same SQLite.
+"""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import tempfile
+import venv
+from collections.abc import Sequence
+from importlib.metadata import version
+from importlib.util import find_spec
+from pathlib import Path
+
+import msgspec
+
+from cluster.worlds.errors import WorldFailed
+
+IMAGE = Path(__file__).parents[3] / "image"
+"""The folder with the Dockerfile."""
+
+_QUIET = ("--quiet", "--disable-pip-version-check")
+_DEPENDENCIES = ("apsw", "crc32c", "msgspec")
+_ENCRYPTION = ("cffi", "cryptography", "pycparser")
+"""What data keys need; installed here with the extra ``encryption``."""
+
+
+class ImagePython(msgspec.Struct, frozen=True):
+    """The Python of an image: version (3.11), machine (x86_64), and minor version of glibc 2."""
+
+    version: str
+    machine: str
+    glibc: int
+
+    def platforms(self) -> list[str]:
+        """Return the platform tags of wheels that fit, newest first (PEP 600)."""
+        newest_first = range(self.glibc, 4, -1)
+        tags = [f"manylinux_2_{minor}_{self.machine}" for minor in newest_first]
+        return [*tags, f"manylinux2014_{self.machine}"]
+
+
+def pins(beside: Sequence[str] = ()) -> list[str]:
+    """Return the dependencies of a node and the packages `beside`, with the installed versions."""
+    encryption = _ENCRYPTION if find_spec("cryptography") is not None else ()
+    return [f"{name}=={version(name)}" for name in (*_DEPENDENCIES, *encryption, *beside)]
+
+
+def make_wheels(directory: Path, python: ImagePython) -> None:
+    """Put wheels for `python` into the folders ``program`` and ``dependencies`` of `directory`.
+
+    Raises WorldFailed with pip's output.
+    """
+    _run_pip("wheel", "--wheel-dir", str(directory / "program"), str(IMAGE))
+    fetch_wheels(directory / "dependencies", python, pins())
+
+
+def fetch_wheels(directory: Path, python: ImagePython, wanted: Sequence[str]) -> None:
+    """Put wheels of `wanted` (``name==version``) for `python` into `directory`.
+
+    Raises WorldFailed with pip's output.
+    """
+    fitting = ["--only-binary=:all:", "--python-version", python.version]
+    for tag in python.platforms():
+        fitting += ["--platform", tag]
+    _run_pip("download", *fitting, "--dest", str(directory), *wanted)
+
+
+def _pip(scratch: Path) -> list[str]:
+    """Return the command for pip. Environments made by uv have no pip; then make one
+    in `scratch`.
+    """
+    if find_spec("pip") is not None:
+        return [sys.executable, "-m", "pip"]
+    venv.create(scratch / "venv", with_pip=True)
+    return [str(scratch / "venv" / "bin" / "python"), "-m", "pip"]
+
+
+def _run_pip(action: str, *words: str) -> None:
+    with tempfile.TemporaryDirectory(prefix="reprise-pip-") as scratch:
+        command = [*_pip(Path(scratch)), action, *_QUIET, "--no-deps", *words]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise WorldFailed(f"cannot make wheels for the nodes; pip says: {done.stderr.strip()}")

@@ -1,0 +1,213 @@
+"""`IsolatedHosts`: hosts for the nodes of one run, joined by a private network.
+
+Each host has an address, a disk that can lose power, and at most one running program, with all its
+processes. The run's folder::
+
+    DIRECTORY/hosts              /etc/hosts of every node
+    DIRECTORY/nodes/<node>/data/     the node's disk
+                           node.log  output of its programs
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+import threading
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from pathlib import Path
+
+from cluster.node_names import OWN
+from cluster.systems.compose.deployment import Container
+from cluster.systems.compose.shared_networks import SharedNetworks
+from cluster.worlds.disks.mounted.power_disk import NameRule
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.namespaces.host import IsolatedHost
+from cluster.worlds.hosts.namespaces.image_host import CACHE_S, ImageHost
+from cluster.worlds.hosts.namespaces.message_gate import MessageGate
+from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace, addresses, bridge_for, join
+from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from cluster.worlds.images.cache import images_for
+from cluster.worlds.images.node_files import Site
+from cluster.worlds.images.resolver import Resolver, zone_of
+from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
+from cluster.worlds.linux.short_path import short_path
+from cluster.worlds.network.faults import HostNetwork, NodeInterface
+from cluster.worlds.system.programs import find_program, version_of
+
+__all__ = ["IsolatedHost", "IsolatedHosts"]
+
+_BRIDGE_SWITCH = Path("/proc/sys/net/bridge/bridge-nf-call-iptables")
+
+
+class IsolatedHosts:
+    """The hosts of one run. Call `open` and `close` in the thread that starts programs."""
+
+    def __init__(
+        self,
+        nodes: Sequence[str],
+        directory: Path,
+        *,
+        name_rule: NameRule = "ext4",
+        zeros: bool = True,
+        seed: int | None = None,
+        containers: Mapping[str, Container] = {},
+    ) -> None:
+        """`name_rule`: see `PowerDisk`. `seed` decides which packets are lost or delayed, and how
+        power losses tear; without one they take everything that was not fsynced. `containers` are
+        those of a compose file.
+        """
+        self.hosts: Mapping[str, IsolatedHost] = {}
+        self.gate = MessageGate({})
+        self._nodes = tuple(nodes)
+        self._directory = directory.absolute()
+        self._name_rule: NameRule = name_rule
+        self._zeros = zeros
+        self._seed = seed
+        self._containers = containers
+        self._network: HostNetwork | None = None
+        self._undo = ExitStack()
+
+    @property
+    def network(self) -> HostNetwork:
+        """The faults of the network; only after `open`."""
+        assert self._network is not None, "`open` comes first"
+        return self._network
+
+    def command(self, command: Sequence[str], install: str) -> list[str]:
+        return [*command] if self._containers else find_program(command, install)
+
+    def version(self, command: Sequence[str], service: str = OWN) -> str:
+        return version_of(command)
+
+    async def open(self) -> None:
+        """Make network and disks, and move the calling thread into the network.
+
+        From then on its sockets reach the hosts and nothing else, and so do those of the threads
+        that it starts. Raises WorldMissing and WorldFailed.
+        """
+        require_isolation()
+        if os.geteuid() != 0:
+            raise WorldFailed(
+                "this process cannot isolate nodes without root; "
+                "if it is a worker of dask, start it as root, or use --scheduler local"
+            )
+        if (self._directory / "nodes").exists():
+            raise WorldFailed(
+                f"{self._directory} holds the nodes of an earlier run; a run needs a fresh folder"
+            )
+        repair(changes_directory())
+        try:
+            await self._open()
+        except Exception:  # after a cancellation threads still work, so the world closes later
+            self.close()
+            raise
+
+    def close(self) -> None:
+        """End all programs and undo everything. Safe at any time, twice too.
+
+        The files of each disk stay in ``data``.
+        """
+        self._undo.close()
+
+    async def _open(self) -> None:
+        images = images_for(self._containers)
+        hub = self._namespace()
+        owner = SharedNetworks(self._containers).owner
+        ips = addresses(self._nodes, self._containers)
+        networks = {name: (self._namespace(), ips[name]) for name in ips if owner(name) == name}
+        places = {name: networks[owner(name)] for name in ips}
+        join(hub, networks, self._containers)
+        self.gate = MessageGate(places, str(bridge_for(self._containers).ip))
+        self._enter(hub)
+        _show_bridge_to_iptables()
+        self._network = HostNetwork(
+            {
+                name: NodeInterface(address=address, namespace=namespace.path)
+                for name, (namespace, address) in networks.items()
+            },
+            label="isolated",
+            namespace=hub.path,
+            changes=_Unrecorded(self._directory, "changes"),
+            seed=self._seed or 0,
+        )
+        self._undo.callback(self._network.close)
+        self._directory.mkdir(parents=True, exist_ok=True)
+        changes = ChangeLog(changes_directory(), f"isolated-{os.getpid()}-{id(self):x}")
+        self._undo.callback(changes.close)
+        names = self._directory / "hosts"
+        lines = ["127.0.0.1 localhost", *(f"{ip} {name}" for name, (_, ip) in places.items())]
+        names.write_text("\n".join([*lines, ""]))
+        short = short_path(self._directory / "nodes", changes)
+        self.hosts = {
+            name: (ImageHost if images else IsolatedHost)(
+                name,
+                address,
+                network=namespace,
+                folder=self._directory / "nodes" / name,
+                names=names,
+                name_rule=self._name_rule,
+                zeros=self._zeros,
+                changes=changes,
+                short=short if short.is_symlink() else None,
+            )
+            for name, (namespace, address) in places.items()
+        }
+        for host in self.hosts.values():
+            self._undo.callback(host.close)
+            host.disk.cache_s = CACHE_S if images else 0
+            if self._seed is not None:
+                host.tear_by(self._seed)
+        starts = [asyncio.to_thread(host.disk.start) for host in self.hosts.values()]
+        for outcome in await asyncio.gather(*starts, return_exceptions=True):
+            if isinstance(outcome, BaseException):
+                raise outcome
+        site = Site(self._containers, images, ips, self._data_of)
+        for host in self.hosts.values():
+            if isinstance(host, ImageHost):
+                host.fill(site)
+        if self._containers:
+            self._start_resolver(site, [namespace for namespace, _ in networks.values()])
+
+    def _start_resolver(self, site: Site, namespaces: Sequence[NetworkNamespace]) -> None:
+        resolver = Resolver(zone_of(site.containers, site.addresses))
+        for namespace in namespaces:
+            with namespace.entered():
+                resolver.listen(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
+        self._undo.enter_context(resolver.serving())
+
+    def _data_of(self, node: str) -> str:
+        return str(self._directory / "nodes" / node / "data")
+
+    def _namespace(self) -> NetworkNamespace:
+        namespace = NetworkNamespace()
+        self._undo.callback(namespace.close)
+        return namespace
+
+    def _enter(self, hub: NetworkNamespace) -> None:
+        """Move this thread into `hub` until `close`, and so the threads of `asyncio.to_thread`."""
+        entered = ExitStack()
+        entered.enter_context(hub.entered())
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor())
+        thread = threading.get_ident()
+
+        def leave() -> None:
+            if threading.get_ident() == thread:
+                entered.close()
+
+        self._undo.callback(leave)
+
+
+class _Unrecorded(ChangeLog):
+    """Changes within our namespaces, which end with the harness: nothing needs a record on disk."""
+
+    def _write(self) -> None:
+        pass
+
+
+def _show_bridge_to_iptables() -> None:
+    """Let iptables see the packets on this network's bridge, for `packet_queue`."""
+    if _BRIDGE_SWITCH.exists():
+        _BRIDGE_SWITCH.write_text("1")

@@ -1,0 +1,95 @@
+"""`ImageHost`: a host in namespaces whose programs are those of a container image."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from cluster.worlds.assertion_writes import MOUNTED_FILE
+from cluster.worlds.disks.mounted.messages import LostWork
+from cluster.worlds.hosts.namespaces.host import IsolatedHost
+from cluster.worlds.hosts.namespaces.orders import BOOT_ID
+from cluster.worlds.hosts.namespaces.process import Program
+from cluster.worlds.images.node_files import NodeFiles, Site, filled
+
+if TYPE_CHECKING:
+    from cluster.worlds.hosts.namespaces.first import Order
+
+CACHE_S = 0.01
+"""Every path of a program leads through its disk, and asking that about each folder is slow."""
+
+
+class ImageHost(IsolatedHost):
+    """Its disk is the root folder of its programs. Call `fill` once that is mounted."""
+
+    files: NodeFiles
+    _program: Program | None
+
+    def fill(self, site: Site) -> None:
+        """Give the disk the files of the image. Raises WorldFailed."""
+        self.files = filled(self.name, site, self.disk.source)
+
+    def expect_assertions(self) -> Path:
+        return Path("/", MOUNTED_FILE)
+
+    async def settle(self) -> None:
+        await super().settle()
+        await asyncio.to_thread(self.files.settle)
+
+    async def lost_work(self) -> LostWork:
+        files = await asyncio.to_thread(self.files.out_of_reach)
+        return replace(await super().lost_work(), out_of_reach=files)
+
+    async def terminate(self) -> None:
+        """Send the container's signal to its command alone, as Docker does."""
+        async with self._signals:
+            if self._program is not None:
+                number = self.files.container.stop_signal
+                await asyncio.to_thread(self._program.signal_command, number)
+
+    def _launch(
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
+    ) -> Program:
+        if self._program is not None:
+            return self._launch_inside(command, environment, self.log)
+        self.files.fill()
+        self._write_boot_id()
+        # The kernel marks this folder as unfit for a second mount, see `mount_layers`.
+        shutil.rmtree(self.disk.source / "image/work", ignore_errors=True)
+        with self.log.open("ab") as log:
+            return Program(self._order(command, environment, is_hook=is_hook), self._network, log)
+
+    def _launch_inside(
+        self, command: Sequence[str], environment: Mapping[str, str], output: Path
+    ) -> Program:
+        order, running = self._order(command, environment, is_hook=True), self._program
+        order["beside"] = running.first_pid() if running else -1
+        with output.open("ab") as log:
+            return Program(order, self._network, log)
+
+    def _order(
+        self, command: Sequence[str], environment: Mapping[str, str], *, is_hook: bool
+    ) -> Order:
+        container = self.files.container
+        return {
+            "host": container.names[0],
+            "binds": [(str(self._boot_file), BOOT_ID)],
+            "shared_memory": False,
+            "short": "",
+            "user": None,
+            "alias": False,
+            "groups": self._group.folders,
+            "open_files": self._limits.open_files,
+            "directory": "/",
+            "passages": [],
+            "program": command[0],
+            "command": [*command],
+            "is_hook": is_hook,
+            "environment": {**container.environment, **environment},
+            "entry": self.files.entry(),
+        }

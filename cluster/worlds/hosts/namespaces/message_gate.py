@@ -1,0 +1,161 @@
+"""Shows the messages of real nodes to a `MessageWatch`, and holds a node at its crash point.
+
+A rule in the node's network namespace hands its packets to a netfilter queue. They pass at once
+while nobody has bound that queue, so the rule stays, and ends with the namespace.
+
+A kill takes a few milliseconds. So all packets from the crash point on are held until the node is
+dead: it gets no reply, and nobody hears what it sends meanwhile.
+"""
+
+from __future__ import annotations
+
+import select
+import socket
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.namespaces.namespaces import BRIDGE_ADDRESS, DEVICE, NetworkNamespace
+from cluster.worlds.hosts.namespaces.packets import as_reset, read_packet
+from cluster.worlds.linux.programs import LocalRunner
+from cluster.worlds.message_points import ANYBODY, CLIENTS, MessageWatch
+from cluster.worlds.network.packet_queue_daemon import RECEIVE_BYTES, open_queue
+from cluster.worlds.network.packet_queue_netlink import QueuedPacket, read_packets, verdict
+
+_QUEUE = 1
+_RULE = f"-t mangle -A OUTPUT -o {DEVICE} -j NFQUEUE --queue-num {_QUEUE} --queue-bypass"
+_LAST_PACKETS_MAX = 4096
+"""So many waiting packets are read before a queue closes. It drops others, and TCP resends them."""
+
+
+class MessageGate:
+    """The gate of one run. `places` has the namespace and the address of each node."""
+
+    def __init__(
+        self, places: Mapping[str, tuple[NetworkNamespace, str]], clients: str = BRIDGE_ADDRESS
+    ) -> None:
+        self._places = places
+        self._receivers = {address: node for node, (_, address) in reversed([*places.items()])}
+        self._receivers[clients] = CLIENTS
+        self._prepared: set[str] = set()
+
+    def prepare(self, nodes: Sequence[str]) -> None:
+        """Add the rule for `nodes`, which takes some milliseconds. Raises WorldFailed."""
+        for node in nodes:
+            if (namespace := self._places[node][0].path) not in self._prepared:
+                LocalRunner(namespace)(["iptables", "-w", *_RULE.split()])
+                self._prepared.add(namespace)
+
+    @contextmanager
+    def watching(
+        self, nodes: Sequence[str], watch: MessageWatch, on_strike: Callable[[], object]
+    ) -> Iterator[None]:
+        """Show the messages of prepared `nodes` to `watch`. Raises WorldFailed.
+
+        Another thread calls `on_strike` at the crash point. Kill the node before leaving the block.
+        """
+        with ExitStack() as undo:
+            queues = []
+            # The packets of nodes that share a network count as those of the first.
+            senders = {self._places[node][0]: node for node in reversed(nodes)}
+            for namespace, node in senders.items():
+                with namespace.entered():
+                    queue = _Queue(node, self._receivers, watch, on_strike)
+                queues.append(undo.enter_context(closing(queue)))
+            stop, stopped = map(undo.enter_context, socket.socketpair())
+            # Not in the event loop: a client that blocks it may be waiting for these packets.
+            thread = threading.Thread(target=_serve, args=(queues, stopped), daemon=True)
+            thread.start()
+            undo.callback(thread.join)
+            undo.callback(stop.send, b"stop")
+            yield
+
+
+def _serve(queues: Sequence[_Queue], stopped: socket.socket) -> None:
+    by_descriptor = {queue.socket.fileno(): queue for queue in queues}
+    poller = select.poll()
+    for descriptor in (*by_descriptor, stopped.fileno()):
+        poller.register(descriptor, select.POLLIN)
+    while True:
+        for descriptor, _ in poller.poll():
+            if descriptor == stopped.fileno():
+                return
+            by_descriptor[descriptor].read()
+
+
+class _Queue:
+    """The packets that one node sends."""
+
+    def __init__(
+        self,
+        node: str,
+        receivers: Mapping[str, str],
+        watch: MessageWatch,
+        on_strike: Callable[[], object],
+    ) -> None:
+        try:
+            self.socket = open_queue(_QUEUE)
+        except OSError as error:
+            raise WorldFailed(f"the messages of {node} cannot be watched: {error}") from error
+        self._node = node
+        self._receivers = receivers
+        self._watch = watch
+        self._on_strike = on_strike
+        self._held: list[QueuedPacket] = []
+        self._beginnings: dict[tuple[str, tuple[int, int]], bytes] = {}
+        """For each connection, the first packet of a long message whose end has not come."""
+
+    def read(self) -> None:
+        """Pass the next packet on, or hold it."""
+        for queued in self._receive():
+            if self._held:
+                self._held.append(queued)
+            elif self._is_crash_point(queued):
+                self._held.append(queued)
+                self._on_strike()
+            else:
+                self._accept(queued)
+
+    def close(self) -> None:
+        """Let the packets go, except for the bytes that the node has sent after its crash point."""
+        with self.socket:
+            dispose = self._suppress if self._held else self._accept
+            if self._held and self._watch.lets_it_arrive:
+                self._accept(self._held.pop(0))
+            for queued in self._held:
+                dispose(queued)
+            for _ in range(_LAST_PACKETS_MAX):
+                if not (waiting := self._receive()):
+                    break
+                for queued in waiting:
+                    dispose(queued)
+
+    def _receive(self) -> list[QueuedPacket]:
+        # The kernel answers ENOENT to the verdict on a packet that it has dropped meanwhile.
+        with suppress(BlockingIOError, FileNotFoundError):
+            return [*read_packets(self.socket.recv(RECEIVE_BYTES))]
+        return []
+
+    def _is_crash_point(self, queued: QueuedPacket) -> bool:
+        packet = read_packet(queued.content)
+        if packet is None:
+            return False
+        connection = (packet.target, packet.ports)
+        self._beginnings.setdefault(connection, packet.data)
+        if not packet.ends_message:
+            return False
+        link = (self._node, self._receivers.get(packet.target, ANYBODY))
+        return self._watch.reaches(link, packet.ports, self._beginnings.pop(connection))
+
+    def _accept(self, queued: QueuedPacket, content: bytes = b"") -> None:
+        self.socket.send(verdict(_QUEUE, queued.number, accept=True, content=content))
+
+    def _suppress(self, queued: QueuedPacket) -> None:
+        packet = read_packet(queued.content)
+        if packet is None:
+            self._accept(queued)
+        elif packet.is_tcp:  # the kernel would send dropped bytes again, also for a dead process
+            self._accept(queued, as_reset(queued.content))
+        else:
+            self.socket.send(verdict(_QUEUE, queued.number, accept=False))

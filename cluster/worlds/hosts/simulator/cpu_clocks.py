@@ -1,0 +1,31 @@
+"""The processor time that guests are told they have used.
+
+Computing takes no time, and the real time would not repeat. So a thread uses some when it spins,
+and when it asks: a loop that waits for this clock must end.
+"""
+
+from __future__ import annotations
+
+from time import CLOCK_PROCESS_CPUTIME_ID, CLOCK_THREAD_CPUTIME_ID
+
+from cluster.worlds.hosts.simulator.guests import Process, Thread
+
+ASKING_NS = 10_000
+_OF_THREAD = 4
+"""A negative id of a clock has this bit, and above it the complement of an id; 0: one's own."""
+
+
+def use(thread: Thread, duration_ns: int) -> None:
+    """Count processor time for a thread and its process."""
+    thread.used_ns += duration_ns
+    thread.process.used_ns += duration_ns
+
+
+def user_of(thread: Thread, clock: int) -> Process | Thread | None:
+    """Return whose processor time a clock counts for `thread`; None: it is no such clock."""
+    if clock >= 0:
+        own: dict[int, Process | Thread] = {CLOCK_THREAD_CPUTIME_ID: thread}
+        return thread.process if clock == CLOCK_PROCESS_CPUTIME_ID else own.get(clock)
+    if clock & _OF_THREAD:
+        return thread.process.threads.get(~clock >> 3 or thread.tid)
+    return thread.node.processes.get(~clock >> 3 or thread.process.pid)

@@ -1,0 +1,365 @@
+"""The disk of a simulated node: real files in memory, under the rules of the mounted disk
+(`Volume`).
+
+Guests read the files directly. The supervisor carries out whatever changes them.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from random import Random
+from typing import NamedTuple
+
+from cluster.effects import Written
+from cluster.ledger import LedgerRecord, legible
+from cluster.worlds.disks.mapped_files import MappedFile
+from cluster.worlds.disks.mounted.backing import Backing, Losable
+from cluster.worlds.disks.mounted.crash_gate import CrashGate
+from cluster.worlds.disks.mounted.device import Device, DeviceFault
+from cluster.worlds.disks.mounted.handle import Handle
+from cluster.worlds.disks.mounted.messages import StatusReply, Strike, lost_work
+from cluster.worlds.disks.mounted.recorder import Recorder
+from cluster.worlds.disks.mounted.spans import Span
+from cluster.worlds.disks.mounted.syncs import Sync
+from cluster.worlds.disks.mounted.volume import Volume
+from cluster.worlds.disks.written_files import WrittenFiles
+from cluster.worlds.hosts.simulator.closes import Closes
+from cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, memory_folder
+from cluster.worlds.hosts.simulator.guests import Node, Thread
+from cluster.worlds.hosts.simulator.scheduler import throw
+from cluster.worlds.linux.abi import BIND, mount
+
+_RECORDS_MAX = 20_000
+_LENT = -1
+_KEEP_PATHS = frozenset({"write", "truncate", "fsync", "fsync_dir"})
+"""The records of a ledger after which every file has the path that it had."""
+
+
+class Crashed(Exception):
+    """The running thread has reached the armed crash of its disk; the arguments are crash and
+    `Strike`.
+    """
+
+
+def _go_on() -> None:
+    """End an operation at which no crash is armed."""
+
+
+class _Ledger(Recorder):
+    """A ledger without the written data; `watcher` gets each record with them."""
+
+    def __init__(self) -> None:
+        super().__init__(_RECORDS_MAX)
+        self.watcher: Callable[..., None] | None = None
+        self.paths: dict[int, str] = {}
+        """Inode -> its only path, as far as that was looked up since a name has changed."""
+
+    def record(
+        self,
+        operation: str,
+        path: str,
+        *,
+        inode: int = 0,
+        offset: int = 0,
+        length: int = 0,
+        source: str = "",
+        data: bytes = b"",
+    ) -> None:
+        if operation not in _KEEP_PATHS:
+            self.paths.clear()
+        if self.watcher:
+            self.watcher(operation, path, offset, length, source, data)
+        Recorder.record(
+            self, operation, path, inode=inode, offset=offset, length=length, source=source
+        )
+
+
+class _Volume(Volume):
+    """A volume whose files the kernel also opens, creates and maps."""
+
+    _lent = Handle.__new__(Handle)
+
+    def lend(self, descriptor: int, inode: int) -> int:
+        """Return a handle for a descriptor that stays the caller's, valid until the next call."""
+        lent = self._lent
+        lent.descriptor, lent.inode, lent.flags = descriptor, inode, 0
+        return _LENT
+
+    def _handle(self, handle: int) -> Handle:
+        return self._lent if handle == _LENT else super()._handle(handle)
+
+    def adopt(self, descriptor: int) -> int:
+        """Take over a descriptor of a real file that can read and write; return the handle."""
+        return self._open(Handle(descriptor, 0))
+
+    def release(self, handle: int) -> None:
+        """Close a handle of the supervisor; what a guest closes is told to `closed`."""
+        os.close(self._handles.pop(handle).descriptor)
+
+    @property
+    def emptied(self) -> set[int]:
+        """The files whose close matters."""
+        return self._syncs.emptied
+
+    def closed(self, inode: int) -> None:
+        """Record that a guest has closed a file."""
+        self._syncs.closed(inode)
+
+    def resize(self, path: str, handle: int, size: int) -> None:
+        """Set the length of an open file."""
+        self._truncate(path, self._handle(handle), size)
+
+    def hidden_links(self, inode: int) -> int:
+        """Return how many names of a file were removed, but not durably."""
+        return self._kept.get(inode, 0)
+
+    def created(self, operation: str, path: str) -> None:
+        """Record a new file or directory."""
+        self._record_new(operation, path, self.attributes(path).st_ino, None)
+
+    def overwritten(self, path: str, handle: int, span: Span, old: bytes) -> None:
+        """Record that `span` was changed in the real file, where it had the content `old`."""
+        file, (first, end) = self._handle(handle), span
+        self._journal.touched(file.inode)
+        undo = (first, end, os.fstat(file.descriptor).st_size, old)
+        self._syncs.timeline.now(file.inode, partial(self._bytes.changing, file.inode, undo))
+        self.recorder.record("write", path, inode=file.inode, offset=first, length=end - first)
+
+
+class _Syncing(NamedTuple):
+    """The sync in which a thread waits. Linux does not break off one that `ends_a_write`."""
+
+    sync: Sync
+    path: str
+    ends_a_write: bool
+
+
+class Disk:
+    """One disk, mounted at `data`. The methods without a descriptor are orders of the runner."""
+
+    def __init__(
+        self,
+        node: Node,
+        name_rule: str,
+        loses_only: Sequence[Losable] | None = None,
+        *,
+        zeros: bool,
+    ) -> None:
+        self.node = node
+        self.data = f"{RUN}/nodes/{node.name}/data"
+        self._written = WrittenFiles(Path(self.data).parent, Path(self.data))
+        source = f"{HIDDEN}/disks/{node.name}"
+        self.number = memory_folder(source)
+        """That of its device."""
+        backing = Backing(Path(source), loses_only)
+        os.makedirs(self.data)
+        # Guests see only this part: beside it are the files whose removal is not durable.
+        mount(backing.files, self.data, flags=BIND)
+        self._ledger, ext4 = _Ledger(), name_rule == "ext4"
+        self.volume = _Volume(
+            backing, self._ledger, Device(), any_sync_stores_names=ext4, zeros=zeros
+        )
+        self.gate = CrashGate()
+        self.mapped: dict[int, MappedFile] = {}
+        self.modified_ns: dict[int, int] = {}
+        """Both by inode."""
+        self.syncing: dict[Thread, _Syncing] = {}
+        self.closes = Closes(node, self.number)
+
+    def watch(self, watcher: Callable[..., None]) -> None:
+        """Give `watcher` each record of the ledger with its data, and the beginnings of syncs."""
+        self._ledger.watcher = watcher
+
+    def path_of(self, descriptor: int) -> str:
+        """Return the path of an open file, relative to `data`; ``""`` if it has none."""
+        path = self.node.path_of(descriptor)
+        return path[len(self.data) + 1 :] if path.startswith(self.data) else ""
+
+    def path_at(self, descriptor: int, found: os.stat_result) -> str:
+        """Like `path_of`, for a file with this status; asking /proc for every write is slow."""
+        path = self._ledger.paths.get(found.st_ino)
+        if path is None:
+            path = self.path_of(descriptor)
+            # With more links, or one that was removed, the path depends on the descriptor.
+            if found.st_nlink == 1 and path and not path.endswith(" (deleted)"):
+                self._ledger.paths[found.st_ino] = path
+        return path
+
+    def begin(
+        self, by: Node, operation: str, *paths: str, span: Span = (0, 0)
+    ) -> Callable[[], None]:
+        """Count an operation, and return what to call after it. Both raise Crashed at the armed
+        one.
+        """
+        crash = self.gate.meet(operation, *paths, span=span) if by is self.node else None
+        if crash is None:
+            return _go_on
+        self.volume.must_tear = crash.torn
+        end = partial(throw, Crashed(crash, Strike(operation, legible(paths[-1]))))
+        if not crash.after:
+            end()
+        return end
+
+    @contextmanager
+    def opened(self, file: int | str) -> Iterator[int]:
+        """Yield a handle of `volume` for the file behind a descriptor, or at a path."""
+        path = file if isinstance(file, str) else f"/proc/self/fd/{file}"
+        handle = self.volume.adopt(os.open(path, os.O_RDWR))
+        try:
+            yield handle
+        finally:
+            self.volume.release(handle)
+
+    def write(
+        self, copy: int, found: os.stat_result, flags: int, *, data: bytes, offset: int
+    ) -> int:
+        """Write through a guest's descriptor, which has these `flags` of open and keeps its
+        position. Return how many bytes were accepted. Raises OSError.
+        """
+        inode, path = found.st_ino, self.path_at(copy, found)
+        if inode in self.volume.emptied and inode not in self.closes.seen_at:
+            self.notice_closes(inode)
+        span = (offset, offset + len(data))
+        mapped = self.catch_up(inode, span) if self.mapped else None
+        if offset == found.st_size and not flags & os.O_DIRECT:
+            count = self.volume.write(path, self.volume.lend(copy, inode), data, offset)
+        else:
+            # The volume reads what it replaces and seeks for holes, and O_APPEND would make pwrite
+            # append. So it needs a descriptor of its own.
+            own = os.open(f"/proc/self/fd/{copy}", os.O_RDWR)
+            try:
+                count = self.volume.write(path, self.volume.lend(own, inode), data, offset)
+            finally:
+                os.close(own)
+        if mapped is not None:
+            mapped.copy(span)
+        return count
+
+    def catch_up(self, inode: int, *span: Span) -> MappedFile | None:
+        """Record what was written to a file through memory, in `span` or anywhere; return it if
+        mapped.
+        """
+        file = self.mapped.get(inode)
+        if file is not None and file.writable and os.fstat(file.descriptor).st_nlink:
+            with self.opened(file.descriptor) as handle:
+                path = self.path_of(file.descriptor)
+                file.compare(partial(self.volume.overwritten, path, handle), *span)
+        return file
+
+    def notice_open(self, thread: Thread, descriptor: int, inode: int) -> None:
+        """Note by which descriptor a thread has truncated a file."""
+        if inode in self.volume.emptied:
+            self.closes.seen_at[inode] = f"/proc/{thread.process.pid}/fd/{descriptor}"
+
+    def notice_closes(self, written: int = 0) -> None:
+        """Record the closes that matter. Call it before a file is opened, resized or synced.
+
+        A file that was emptied by its path is looked for only once it is `written`.
+        """
+        # In the order of inodes, as the order of a set need not repeat.
+        for inode in sorted(self.volume.emptied):
+            watched = inode in self.closes.seen_at or inode == written
+            if watched and self.closes.has_happened(inode):
+                self.catch_up(inode)
+                self.volume.closed(inode)
+                del self.closes.seen_at[inode]
+
+    def begin_sync(
+        self, thread: Thread, copy: int, flags: int, span: Span | None, *, write: bool = False
+    ) -> None:
+        """Begin to sync an open file or directory, as for the `flags` of open."""
+        if self.syncing:
+            self.end_syncs_of_killed()
+        if self.closes.seen_at:
+            self.notice_closes()
+        found = os.fstat(copy)
+        path = self.path_at(copy, found)
+        if stat.S_ISDIR(found.st_mode):
+            sync = self.volume.begin_directory_sync(path)
+        else:
+            if self.mapped:
+                self.catch_up(found.st_ino, *([span] if span else []))
+            handle = self.volume.lend(copy, found.st_ino)
+            sync = self.volume.begin_sync(handle, data_only=flags != os.O_SYNC, span=span)
+        self.syncing[thread] = _Syncing(sync, path, write)
+        if self._ledger.watcher:
+            self._ledger.watcher("sync_begins", path)
+
+    def end_sync(self, thread: Thread, path: str, result: int) -> int:
+        """End the sync of a thread, whose file has this `path` now, and return the `result` of its
+        call. Raises OSError.
+        """
+        self.volume.end_sync(path, self.syncing.pop(thread).sync)
+        return result
+
+    def end_syncs_of_killed(self) -> None:
+        """Let the syncs of killed threads store nothing, except for those of writes."""
+        for thread in [one for one in self.syncing if one.tid not in one.process.threads]:
+            sync, path, ends_a_write = self.syncing.pop(thread)
+            if ends_a_write:
+                with suppress(OSError):
+                    self.volume.end_sync(path, sync)
+            else:
+                self.volume.cancel_sync(sync)
+
+    def forget_mappings(self, *, deleted_only: bool = False) -> None:
+        """Stop watching files that were deleted, or all: then the processes that mapped them have
+        ended.
+        """
+        for inode, file in [*self.mapped.items()]:
+            if not deleted_only or not os.fstat(file.descriptor).st_nlink:
+                self.catch_up(inode)
+                self.mapped.pop(inode).close()
+
+    def settle(self) -> None:
+        """Make everything durable."""
+        for inode in self.mapped:
+            self.catch_up(inode)
+        self.volume.settle()
+
+    def power_loss(self, seed: int | None, *, in_order: bool = True) -> None:
+        """Drop what was not synced, but for a part drawn from `seed`; the node must be down."""
+        self.forget_mappings()
+        self.syncing.clear()
+        self.closes.seen_at.clear()
+        self.node.boots += 1
+        below = None if seed is None else Random(seed).randrange  # noqa: S311 - it must repeat
+        self.volume.power_loss(below, in_order=in_order)
+
+    def fault(self, fault: DeviceFault) -> None:
+        """Add a fault of the device."""
+        self.volume.device.faults.append(fault)
+
+    def heal(self) -> None:
+        """Remove all faults of the device, and its limit."""
+        self.volume.device.faults.clear()
+        self.volume.device.room_bytes = 0
+
+    def limit(self, room_bytes: int) -> None:
+        """Limit the size of all files; 0: no limit."""
+        self.volume.device.room_bytes = room_bytes
+
+    def ledger(self, since: int = 0, *, with_data: bool = True) -> list[LedgerRecord]:
+        """Return the records after number `since`."""
+        return self.volume.recorder.since(since, with_data=with_data)
+
+    def watch_files(self) -> None:
+        """See `ProgramHost`."""
+        self._written.begin(self.node.processes)
+
+    def written_files(self) -> Written:
+        """See `ProgramHost`."""
+        return self._written.since_begin(self.node.processes)
+
+    def status(self) -> StatusReply:
+        """Return the state of the disk."""
+        volume, lost = self.volume, lost_work(*self.volume.lost, self.volume.zeroed)
+        newest, errors = volume.recorder.newest, volume.device.errors
+        return StatusReply(
+            False, volume.losses, volume.written_back, newest, lost, errors, volume.file_syncs
+        )

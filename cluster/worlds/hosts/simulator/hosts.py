@@ -1,0 +1,229 @@
+"""The hosts of a simulation, for `SystemWorld` in the runner: each method is an order to the
+supervisor.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import pickle
+import select
+import signal
+import subprocess
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from cluster.effects import Written
+from cluster.long_waits import name_no_waits
+from cluster.node_names import OWN
+from cluster.systems.compose.deployment import Container
+from cluster.worlds.assertion_writes import Write
+from cluster.worlds.disks.mounted.messages import LostWork
+from cluster.worlds.errors import WorldMissing
+from cluster.worlds.hosts.namespaces.namespaces import addresses
+from cluster.worlds.hosts.namespaces.orders import find_account
+from cluster.worlds.hosts.namespaces.program_host import ProgramHost
+from cluster.worlds.hosts.simulator.assertion_files import file_of
+from cluster.worlds.hosts.simulator.fixed_world import RUN
+from cluster.worlds.hosts.simulator.image_roots import seen_inside
+from cluster.worlds.hosts.simulator.programs import Command
+from cluster.worlds.hosts.simulator.system_calls import NUMBERS
+from cluster.worlds.linux.abi import libc
+from cluster.worlds.system.programs import find_program, search_path
+from cluster.worlds.world import DiskCrash, Limits
+
+PASSED_ON = ("PATH", "LD_LIBRARY_PATH", "JAVA_HOME", "PYTHONPATH")
+"""The variables that guests get from the harness: programs need them to be found and loaded."""
+_PATH_LENGTH = 4096
+"""PATH is filled up to a multiple of this, because its length moves the addresses of a program."""
+
+
+class Remote:
+    """Stands for a part of the supervisor. Calls take no time, and no other thread
+    runs meanwhile.
+    """
+
+    def __init__(self, *path: str) -> None:
+        self._path = path
+
+    def __getattr__(self, name: str) -> Remote:
+        return Remote(*self._path, name)
+
+    __getitem__ = __getattr__
+
+    def __call__(self, *arguments: Any, **named: Any) -> Any:
+        """Call the method that this stands for."""
+        request = pickle.dumps((self._path, arguments, named))
+        reply = ctypes.create_string_buffer(libc.syscall(NUMBERS["order"], request, len(request)))
+        libc.syscall(NUMBERS["order"], reply, 0)
+        return pickle.loads(reply.raw)  # noqa: S301 - from the supervisor
+
+
+SUPERVISOR = Remote()
+
+
+class _Program:
+    """A `cluster.worlds.hosts.namespaces.process.RunningProgram`; a pipe reports its end."""
+
+    def __init__(self, host: SimulatedHost, command: Command) -> None:
+        self._host, self._is_hook = host, command.is_hook
+        self._report, reporting = os.pipe()
+        self.pid = SUPERVISOR.start(host.name, command, reporting)
+        os.close(reporting)
+        self.signal_all = partial(SUPERVISOR.signal, host.name, self.pid)
+        self.kill = partial(self.signal_all, signal.SIGKILL)
+        self.end = partial(os.dup, self._report)
+
+    def wait(self, timeout_s: float | None = None) -> int:
+        if not select.select([self._report], [], [], timeout_s)[0]:
+            raise subprocess.TimeoutExpired(self._host.name, timeout_s or 0)
+        with open(self._report, "rb") as report:
+            code, struck = pickle.load(report)  # noqa: S301 - from the supervisor
+        if not self._is_hook:
+            self._host.killed_by = struck
+        return int(code)
+
+
+class SimulatedHost(ProgramHost):
+    """A host whose programs, disk and clocks are the supervisor's."""
+
+    def __init__(self, name: str, address: str, seed: int) -> None:
+        super().__init__(name, address, folder=Path(RUN, "nodes", name), name_rule="ext4")
+        self.disk: Any = SUPERVISOR.disks[name]
+        self.tear_by(seed)
+
+    def run(self, command: Sequence[str], **given: Any) -> None:
+        """See `ProgramHost`; a command of `System.prepare` may have been run for all seeds."""
+        words = ascii((command, given))
+        duration_ns = SUPERVISOR.prepared.restore(self.name, words)
+        if duration_ns is None:
+            super().run(command, **given)
+            SUPERVISOR.prepared.keep(self.name, words)
+        else:
+            time.sleep(duration_ns / 1e9)  # or times in its files would be in the future
+
+    def expect_assertions(self) -> Path:
+        path = Path(file_of(self.name))
+        path.write_bytes(b"")
+        path.chmod(0o666)  # the program may run as any user
+        SUPERVISOR.assertions.expect(self.name)
+        return path
+
+    def assertion_writes(self) -> Iterable[Write]:
+        Path(file_of(self.name)).unlink(missing_ok=True)
+        return self.assertions_so_far()
+
+    def assertions_so_far(self) -> Iterable[Write]:
+        return list(SUPERVISOR.assertions.newest(self.name))
+
+    def arm(self, crash: DiskCrash | None) -> None:
+        self.disk.gate.arm(crash)
+
+    async def settle(self) -> None:
+        self.disk.settle()
+
+    async def watch_files(self) -> None:
+        self.disk.watch_files()
+
+    async def written_files(self) -> Written:
+        written: Written = self.disk.written_files()
+        return written
+
+    async def set_realtime(self, offset_ns: int, drift_ppm: int) -> None:
+        SUPERVISOR.set_clock(self.name, "set_wall", offset_ns, drift_ppm)
+
+    async def limit(self, limits: Limits) -> None:
+        if limits.memory_bytes:
+            raise WorldMissing("limits of memory are not simulated; they need real time and root")
+        self._limit_group(None, limits)
+
+    def _limit_group(self, program: Any, limits: Limits) -> None:
+        SUPERVISOR.limit(self.name, limits.cpu_percent, limits.open_files)
+
+    def _launch(
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
+    ) -> Any:
+        account, path = find_account(user) if user else None, f"{search_path()}:/nowhere"
+        variables = {
+            **{name: os.environ[name] for name in (*PASSED_ON, "LANG", "TZ") if name in os.environ},
+            "PATH": path + "/" * (-len(path) % _PATH_LENGTH),
+            "HOME": str(self.data if user else self.folder),
+            **dict.fromkeys(("USER", "LOGNAME"), user or "root"),
+            **environment,
+        }
+        words = [os.path.abspath(find_program(command, "")[0]), *command[1:]]
+        ids = (account.pw_uid, account.pw_gid) if account else None
+        return _Program(self, Command(words, variables, ids, is_hook))
+
+
+class _ImageHost(SimulatedHost):
+    """A host whose programs run in a container, see `image_roots`."""
+
+    def __init__(self, name: str, address: str, seed: int, container: Container) -> None:
+        super().__init__(name, address, seed)
+        self._variables = container.environment
+        self._files = SUPERVISOR["_nodes"][name].root.files
+
+    async def settle(self) -> None:
+        await super().settle()
+        self._files.settle()
+
+    async def lost_work(self) -> LostWork:
+        return replace(await super().lost_work(), out_of_reach=self._files.out_of_reach())
+
+    def expect_assertions(self) -> Path:
+        return Path(seen_inside(str(super().expect_assertions())))
+
+    def _launch(
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
+    ) -> Any:
+        return _Program(self, Command(command, {**self._variables, **environment}, None, is_hook))
+
+    def _launch_inside(
+        self, command: Sequence[str], environment: Mapping[str, str], output: Path
+    ) -> Any:
+        variables = {**self._variables, **environment}
+        return _Program(self, Command(command, variables, None, is_hook=True, output=str(output)))
+
+
+class SimulatedHosts:
+    """`cluster.worlds.system.hosts.SystemHosts`; the supervisor has made the places, and removes
+    them.
+    """
+
+    def __init__(
+        self,
+        nodes: Sequence[str],
+        seed: int,
+        versions: Mapping[str, str],
+        containers: Mapping[str, Container] = {},
+    ) -> None:
+        """`versions` has the output of version commands, which were run outside."""
+        name_no_waits()
+        places = addresses(tuple(nodes), containers)
+        self.hosts: Any = {
+            name: _ImageHost(name, ip, seed, containers[name])
+            if containers
+            else SimulatedHost(name, ip, seed)
+            for name, ip in places.items()
+        }
+        self._has_images = bool(containers)
+        self.network = SUPERVISOR.links
+        self._versions = versions
+
+    def command(self, command: Sequence[str], install: str) -> list[str]:
+        return [*command] if self._has_images else find_program(command, install)
+
+    def version(self, command: Sequence[str], service: str = OWN) -> str:
+        return self._versions.get(" ".join(command), "")
+
+    async def open(self) -> None:
+        """Do nothing."""
+
+    def close(self) -> None:
+        """Do nothing."""

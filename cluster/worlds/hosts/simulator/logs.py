@@ -1,0 +1,108 @@
+"""The logs of a simulation. Its files are in memory, so the middle of a long log moves to a disk.
+
+A hole stays in its place. That happens at a write of a guest, and so at the same moment in every
+run. The beginning and the end stay, where the runner looks for the reason of a crash.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import tempfile
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import BinaryIO
+
+from cluster.worlds.hosts.simulator.fixed_world import RUN
+from cluster.worlds.linux.abi import libc
+from cluster.worlds.log_excerpt import WINDOW_BYTES
+from cluster.worlds.log_times import LOG
+
+BLOCK_BYTES = 1 << 20
+_FIRST_BYTES, _LAST_BYTES = BLOCK_BYTES, WINDOW_BYTES + BLOCK_BYTES
+_MOVED_AT_ONCE_BYTES = 8 << 20
+_PUNCH_HOLE = 3
+_DISKS = ("/var/tmp", "/tmp")  # noqa: S108 - for a file without a name
+
+
+class Logs:
+    """Logs are named by their paths in `RUN`."""
+
+    def __init__(self, nodes: Iterable[str], outside: str, folder: str) -> None:
+        """`outside` leads to the real root folder; `folder` is the run's there, or ``""``."""
+        self.outside = outside
+        self.of_nodes = [f"nodes/{node}/{LOG}" for node in sorted(nodes)]
+        self._names = [*self.of_nodes, "clients.log", "runner.log"]
+        self._places = [outside + place for place in (folder, *_DISKS) if place]
+        self._moved: dict[str, tuple[BinaryIO, int]] = {}
+        """Log -> a file with its middle at the same offsets, and where that middle ends."""
+
+    def writes(self, file: os.stat_result) -> None:
+        """Note that a guest is about to write to a `file` outside the disks, which may be a log."""
+        if file.st_size < _MOVED_AT_ONCE_BYTES and not self._moved:
+            return
+        name = next((name for name in self._names if _is(file, name)), "")
+        if name in self._moved and file.st_size < self._moved[name][1]:  # it was truncated
+            self._moved.pop(name)[0].close()
+        start = self._moved[name][1] if name in self._moved else _FIRST_BYTES
+        end = (file.st_size - _LAST_BYTES) // BLOCK_BYTES * BLOCK_BYTES
+        if name and end - start >= _MOVED_AT_ONCE_BYTES:
+            with suppress(OSError):  # without room on a disk it stays in memory
+                self._move(name, start, end)
+
+    def has_hole(self, name: str) -> bool:
+        """Return whether only `read` gets all of a log."""
+        return name in self._moved
+
+    def read(self, name: str, offset: int, size: int) -> bytes:
+        """Return up to `size` bytes of a log, none only at its end."""
+        middle, end = self._moved.get(name, (None, 0))
+        if middle is not None and _FIRST_BYTES <= offset < end:
+            return os.pread(middle.fileno(), min(size, end - offset), offset)
+        with Path(RUN, name).open("rb") as log:
+            before_hole = middle is not None and offset < _FIRST_BYTES
+            return os.pread(
+                log.fileno(), min(size, _FIRST_BYTES - offset) if before_hole else size, offset
+            )
+
+    def blocks(self, name: str) -> Iterator[bytes]:
+        """Yield all of a log, if it exists."""
+        offset = 0
+        while Path(RUN, name).exists() and (block := self.read(name, offset, BLOCK_BYTES)):
+            offset += len(block)
+            yield block
+
+    def fill_holes(self, copy: str) -> None:
+        """Complete the logs in a `copy` of `RUN`."""
+        for name, (middle, end) in self._moved.items():
+            with Path(copy, name).open("r+b") as log:
+                _copy(middle, log, _FIRST_BYTES, min(end, log.seek(0, os.SEEK_END)))
+
+    def _move(self, name: str, start: int, end: int) -> None:
+        middle = self._moved[name][0] if name in self._moved else self._new_file()
+        with Path(RUN, name).open("r+b") as log:
+            _copy(log, middle, start, end)
+            self._moved[name] = (middle, end)
+            # Size and offsets stay, so the guest that appends to it notices nothing.
+            libc.fallocate(log.fileno(), _PUNCH_HOLE, *map(ctypes.c_int64, (start, end - start)))
+
+    def _new_file(self) -> BinaryIO:
+        place = next((one for one in self._places if os.access(one, os.W_OK)), self._places[-1])
+        return tempfile.TemporaryFile(dir=place)
+
+
+def _is(file: os.stat_result, name: str) -> bool:
+    try:
+        return os.path.samestat(file, Path(RUN, name).stat())
+    except FileNotFoundError:
+        return False
+
+
+def _copy(source: BinaryIO, target: BinaryIO, start: int, end: int) -> None:
+    source.seek(start)
+    target.seek(start)
+    target.writelines(
+        source.read(min(BLOCK_BYTES, end - offset)) for offset in range(start, end, BLOCK_BYTES)
+    )
+    target.flush()

@@ -1,0 +1,101 @@
+"""Strikes a node right after one of its system calls; see `cluster.worlds.world.Moment`."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+
+from cluster.worlds.hosts.simulator.guests import Node, Thread
+from cluster.worlds.hosts.simulator.links import Link, Links
+from cluster.worlds.hosts.simulator.network import Network
+from cluster.worlds.hosts.simulator.scheduler import Scheduler
+from cluster.worlds.message_points import MessageKind, MessagePoint, MessageWatch
+from cluster.worlds.world import Moment
+
+
+class ArmedMoment:
+    """At most one moment. `report` returns a function that writes to a pipe of the runner, and
+    closes it.
+    """
+
+    def __init__(
+        self,
+        scheduler: Scheduler,
+        network: Network,
+        links: Links,
+        nodes: Mapping[str, Node],
+        report: Callable[[int], Callable[[bytes], None]],
+    ) -> None:
+        self._scheduler, self._network, self._links = scheduler, network, links
+        self._nodes, self._report = nodes, report
+        self._tell: Callable[[bytes], None] | None = None
+        self._messages = MessageWatch()
+
+    def arm(self, names: Sequence[str], moment: Moment, pipe: int) -> None:
+        """Wait for `moment` at these nodes; `pipe` gets the name of the first that reaches it."""
+        self.disarm()
+        self._tell = self._report(pipe)
+        if moment.message is not None:
+            self.watch_messages(names, moment.message, moment.number)
+            return
+        for name in names:
+            self._nodes[name].watcher = partial(self._watch, moment, Counter())
+
+    def watch_messages(
+        self, names: Sequence[str], point: MessagePoint | None = None, number: int = 1
+    ) -> None:
+        """Sample what these nodes send, and stop the first that reaches `point` `number` times."""
+        self._messages = MessageWatch(point, number)
+        self._network.gate = self._lets_pass
+        for name in names:
+            self._nodes[name].watcher = self._look_at_send
+
+    def sample(self) -> list[MessageKind]:
+        """Return the messages that were watched last."""
+        return self._messages.sample
+
+    def disarm(self, struck: str = "") -> None:
+        """Stop waiting, and tell the runner."""
+        self._network.gate = None
+        for node in self._nodes.values():
+            node.watcher = None
+        self._tell_runner(struck)
+
+    def _tell_runner(self, struck: str) -> None:
+        tell, self._tell = self._tell, None
+        if tell is not None:
+            tell(struck.encode())
+
+    def _look_at_send(self, thread: Thread, name: str) -> None:
+        """Let the network take a message at once, so that its thread can stop right behind it."""
+        if name == "send":
+            self._network.collect(self._network.sent.poll(0, 1024))
+            if thread.node.paused:
+                self._scheduler.stall(thread, 0)
+
+    def _lets_pass(self, link: Link, ports: tuple[int, int], data: bytes) -> bool:
+        node = self._nodes.get(link[0])
+        if node is None or node.watcher is None or not node.processes:
+            return True
+        if not self._messages.reaches(link, ports, data):
+            return True
+        node.paused = True  # until the runner has killed it
+        self._tell_runner(node.name)
+        return self._messages.lets_it_arrive
+
+    def _watch(self, moment: Moment, counts: Counter[str], thread: Thread, name: str) -> None:
+        counts[name] += 1
+        if name != moment.name or counts[name] < moment.number:
+            return
+        node = thread.node
+        if moment.then == "stall":
+            self._scheduler.stall(thread, moment.duration_ns)
+        elif moment.then == "cut":
+            self._links.isolate(node.name, [*self._nodes])
+        else:  # it stands still until the runner has killed it
+            node.paused = True
+            self._scheduler.stall(thread, 0)
+        if moment.then == "hold":
+            self._network.hold(node, moment.duration_ns)
+        self.disarm(node.name)

@@ -1,0 +1,95 @@
+"""Records what the page of a stored run shows: messages, disk calls, and the times of logs.
+
+It draws nothing and takes no simulated time. It writes its files after the run, because a new file
+would change the inode numbers that guests see. A run that is not stored has no recording.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import deque
+from collections.abc import Iterable
+from pathlib import Path
+
+from cluster.ledger import legible
+from cluster.masking.in_force import masked_head
+from cluster.worlds.activity import ACTIVITY, DATA_BYTES, ActivityWriter, DiskCall, Message
+from cluster.worlds.hosts.simulator.fixed_world import RUN
+from cluster.worlds.hosts.simulator.links import Link
+from cluster.worlds.hosts.simulator.scheduler import NOW
+from cluster.worlds.log_times import LOG, TIMES, LogMarks
+
+
+class Recording:
+    """The recording of one simulation."""
+
+    def __init__(self, clock: memoryview, nodes: Iterable[str]) -> None:
+        self._clock = clock
+        self._activity = ActivityWriter()
+        self._marks = {name: LogMarks() for name in nodes}
+        self._under_way: dict[int, deque[Message]] = {}
+        """The number of a connection's sending end -> its messages that have not arrived."""
+
+    def sent(self, end: int, link: Link, port: int, data: bytes) -> None:
+        """Note a packet of TCP."""
+        if link[0] != link[1]:
+            message = Message(
+                self._clock[NOW], *link, port, len(data), masked_head(data, DATA_BYTES)
+            )
+            self._under_way.setdefault(end, deque()).append(message)
+
+    def arrived(self, end: int) -> None:
+        """Note that the oldest packet of an end has arrived."""
+        if messages := self._under_way.get(end):
+            message = messages.popleft()
+            message.delay_ns = self._clock[NOW] - message.at_ns
+            self._activity.add(message)
+
+    def dropped(self, end: int) -> None:
+        """Note that the other packets of an end will never arrive."""
+        for message in self._under_way.pop(end, ()):
+            self._activity.add(message)
+
+    def datagram(self, sent_ns: int, link: Link, port: int, data: bytes, *, lost: bool) -> None:
+        """Note a datagram that is due now."""
+        if link[0] != link[1]:
+            delay_ns = -1 if lost else self._clock[NOW] - sent_ns
+            self._activity.add(
+                Message(sent_ns, *link, port, len(data), masked_head(data, DATA_BYTES), delay_ns)
+            )
+
+    def disk_call(  # noqa: PLR0917 - names would slow down every write
+        self,
+        node: str,
+        operation: str,
+        path: str,
+        offset: int = 0,
+        length: int = 0,
+        source: str = "",
+        data: bytes = b"",
+    ) -> None:
+        """Note a record of a disk's ledger."""
+        details = (legible(path), offset, length, legible(source), masked_head(data, DATA_BYTES))
+        self._activity.add(DiskCall(self._clock[NOW], node, operation, *details))
+
+    def writes(self, node: str, file: os.stat_result) -> None:
+        """Note that a node is about to write to a `file` outside its disk, which may be its log."""
+        if node in self._marks and (log := _log_of(node)) and os.path.samestat(file, log):
+            self._marks[node].add(file.st_size, self._clock[NOW])
+
+    def store(self, folder: Path, began_ns: int) -> None:
+        """Write the files into the `folder` of the run; 0: the load has not begun."""
+        began_ns = began_ns or self._clock[NOW]
+        for end in [*self._under_way]:
+            self.dropped(end)
+        (folder / ACTIVITY).write_bytes(self._activity.encoded(began_ns))
+        for node, marks in self._marks.items():
+            if log := _log_of(node):
+                (folder / "nodes" / node / TIMES).write_bytes(marks.encoded(log.st_size, began_ns))
+
+
+def _log_of(node: str) -> os.stat_result | None:
+    try:
+        return os.stat(f"{RUN}/nodes/{node}/{LOG}")
+    except FileNotFoundError:
+        return None

@@ -1,0 +1,93 @@
+"""What guests ask for and do not get. Their node notes it, so that a message can say so."""
+
+from __future__ import annotations
+
+import errno
+import resource
+from socket import AF_INET, inet_aton
+from struct import pack
+
+from cluster.worlds.hosts.namespaces.namespaces import DEVICE
+from cluster.worlds.hosts.simulator.guests import Thread
+from cluster.worlds.hosts.simulator.system_calls import (
+    ABSENT,
+    IGNORED,
+    NAMES,
+    NUMBERS,
+    PERSONALITY,
+    handles,
+)
+from cluster.worlds.linux.abi import int32
+
+_TERMINALS = 0x54
+"""A type of ioctl; it also has those for all descriptors, such as FIONREAD."""
+_GET_ADDRESS, _GET_MASK = 0x8915, 0x891B
+_OF_NETWORK = {0x8905, 0x8910, 0x8912, 0x8913, 0x8917, 0x8919, 0x891D, 0x8921, 0x8927, 0x8933}
+_OF_NETWORK |= {0x8942, 0x8970, _GET_ADDRESS, _GET_MASK}
+"""The ioctls that ask about a socket, or about the devices of its node."""
+_NO_LIMIT = (1 << 64) - 1
+
+
+class Refusals:
+    """The handlers. They take no time, so that a run is the same without a refused attempt."""
+
+    @handles(*ABSENT.split(), timed=False)
+    def _absent(self, thread: Thread, *_: int) -> None:
+        name = NAMES[thread.number]
+        thread.refuse(name, errno.ENOTSUP if name.endswith("xattr") else errno.ENOSYS)
+
+    @handles(*IGNORED.split(), timed=False)
+    def _ignored(self, thread: Thread, *_: int) -> None:
+        thread.node.ignored[NAMES[thread.number]] = None
+        thread.answer(0)
+
+    @handles("ioctl", timed=False)
+    def _control(self, thread: Thread, _: int, request: int, address: int, *__: int) -> None:
+        """The others would ask or change a real file system, or tell the real time."""
+
+        def returned(result: int) -> None:
+            if result == -errno.ENOTTY:  # TCP is a Unix socket to the kernel
+                _tell_address(thread, request, address)
+
+        request &= 0xFFFFFFFF
+        if request in (_GET_ADDRESS, _GET_MASK):
+            thread.then = returned
+        elif request >> 8 & 0xFF != _TERMINALS and request not in _OF_NETWORK:
+            thread.refuse(f"ioctl {request:#x}", errno.ENOTTY)
+
+    @handles("prctl", timed=False)
+    def _keep_counter(self, thread: Thread, *_: int) -> None:
+        """Guests stop only at PR_SET_TSC, which would give them the real `rdtsc`."""
+        thread.node.ignored["PR_SET_TSC"] = None
+        thread.answer(0)
+
+    @handles("personality", timed=False)
+    def _keep_personality(self, thread: Thread, personality: int, *_: int) -> None:
+        """Without ours, the addresses of its next program would be drawn."""
+        thread.rewrite({0: personality | PERSONALITY})
+
+    @handles("setrlimit", "prlimit64", timed=False)
+    def _limit(self, thread: Thread, *arguments: int) -> None:
+        """Guests stop only for two limits. Processor time is real, and we write to the disks."""
+        is_plain = thread.number == NUMBERS["setrlimit"]
+        kind, address = arguments[:2] if is_plain else arguments[1:3]
+        if not address or thread.integer(address) == _NO_LIMIT:
+            return
+        is_time = int32(kind) == resource.RLIMIT_CPU
+        thread.node.ignored["RLIMIT_CPU" if is_time else "RLIMIT_FSIZE on the disk"] = None
+        if is_time and is_plain:
+            thread.answer(0)
+        elif is_time:
+            thread.rewrite({2: 0})
+
+    @handles("inotify_add_watch", timed=False)
+    def _watch(self, thread: Thread, *_: int) -> None:
+        """The kernel reports what we do for a call: for a removal, a move to a hidden folder."""
+        thread.node.ignored["the exact events of inotify"] = None
+
+
+def _tell_address(thread: Thread, request: int, address: int) -> None:
+    devices = {"lo": ("127.0.0.1", "255.0.0.0"), DEVICE: (thread.node.address, thread.node.netmask)}
+    if found := devices.get(thread.text(address)):
+        thread.poke(address + 16, pack("H2x4s8x", AF_INET, inet_aton(found[request == _GET_MASK])))
+    thread.answer(0 if found else -errno.ENODEV)

@@ -1,0 +1,144 @@
+"""Starts simulations from outside. Each thread keeps one `server`, which ends with the process."""
+
+from __future__ import annotations
+
+import atexit
+import ctypes
+import os
+import pickle
+import select
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.simulator.server import POSITION, Ending
+from cluster.worlds.hosts.simulator.supervisor import Simulation
+from cluster.worlds.hosts.simulator.system_calls import PERSONALITY
+from cluster.worlds.platforms import IN_A_CONTAINER, no_simulator, require_simulator
+
+_INTERRUPT_S, _END_TIMEOUT_S = 0.1, 3.0
+_ENVIRONMENT = {
+    "PYTHONHASHSEED": "0",
+    "PYTHONPATH": str(Path(__file__).parents[4]),
+    "OPENBLAS_NUM_THREADS": "1",
+    "GLIBC_TUNABLES": "glibc.pthread.rseq=0",  # the threads of the runner cannot have it
+    "LANG": "C.UTF-8",
+    "TZ": "UTC",
+    **{name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"},
+}
+_RUN_MODULE = (
+    "import gc, runpy, sys; gc.disable(); "
+    "runpy.run_module(sys.argv.pop(1), run_name='__main__', alter_sys=True)"
+)
+"""Like ``python -m``, without looking for garbage among the modules while they are loaded."""
+_own = threading.local()
+
+
+class _Server:
+    """A running server. `module`, which arguments may follow, calls `serve` when it is run."""
+
+    def __init__(self, module: str) -> None:
+        self.module = module
+        self.owner = os.getpid()
+        self.socket, theirs = socket.socketpair()
+        # Children inherit this. Programs order by addresses and hash them, so those must repeat.
+        personality = ctypes.CDLL(None).personality
+        before = personality(PERSONALITY)
+        if before < 0:
+            raise no_simulator(f"it may not fix addresses; {IN_A_CONTAINER}")
+        try:
+            with theirs:
+                self._process = subprocess.Popen(
+                    [sys.executable, "-P", "-c", _RUN_MODULE, *module.split()],
+                    stdin=theirs.fileno(),
+                    stdout=subprocess.DEVNULL,
+                    env=_ENVIRONMENT,
+                    cwd="/",
+                    start_new_session=True,
+                )
+        finally:
+            personality(before)
+        atexit.register(self.close)
+
+    def close(self, *, at_once: bool = False) -> None:
+        """End the server, and `at_once` also the simulation that it is making."""
+        atexit.unregister(self.close)
+        self.socket.close()
+        # A fork of the harness has inherited the server, but must not end it.
+        if self.owner == os.getpid():
+            # A debugger that is still attached keeps the dead guests, and so their supervisor.
+            with suppress(subprocess.TimeoutExpired):
+                self._process.wait(0 if at_once else _END_TIMEOUT_S)
+            self._process.kill()
+            self._process.wait()
+
+
+def simulate(
+    module: str,
+    simulation: Simulation,
+    interrupt: Callable[[], None] | None = None,
+    progress: Callable[[int, int], None] | None = None,
+) -> Ending:
+    """Make a simulation whose runner is that of `module`. Raises WorldMissing and WorldFailed.
+
+    `interrupt` is called now and then, and may raise to end the simulation. So is `progress`, with
+    the nanoseconds since the simulation and since its load began (0: it has not).
+    """
+    require_simulator()
+    # It is put back only after an answer: the late one of another run would be taken for ours.
+    server: _Server | None = vars(_own).pop("server", None)
+    if server is not None and (server.module, server.owner) != (module, os.getpid()):
+        server.close()
+        server = None
+    server = server or _Server(module)
+    try:
+        ending = _ask(server.socket, simulation, interrupt, progress)
+        if ending.error is not None:
+            raise ending.error  # noqa: TRY301 - the server may not be fit for another
+    except BaseException:
+        server.close(at_once=True)
+        raise
+    if ending.stopped:
+        ending.release = server.close
+    else:
+        _own.server = server
+    return ending
+
+
+def try_simulator() -> None:
+    """Simulate a small program. Raises WorldMissing and WorldFailed."""
+    path = os.getenv("PATH", os.defpath)
+    simulation = Simulation(
+        task=path.encode(), nodes=("n1",), seed=0, named=f"{path} {__file__} {sys.base_prefix}"
+    )
+    if obstacle := simulate(__package__ or "", simulation).obstacle:
+        raise no_simulator(obstacle)
+
+
+def _ask(
+    server: socket.socket,
+    simulation: Simulation,
+    interrupt: Callable[[], None] | None,
+    progress: Callable[[int, int], None] | None,
+) -> Ending:
+    try:
+        server.sendall(bytes([bool(simulation.calls)]) + pickle.dumps(simulation))
+        while True:
+            if select.select([server], [], [], _INTERRUPT_S)[0]:
+                if server.recv(1, socket.MSG_PEEK) != b"\0":
+                    break
+                position = POSITION.unpack(server.recv(POSITION.size, socket.MSG_WAITALL))
+                if progress is not None:
+                    progress(*position)
+            if interrupt is not None:
+                interrupt()
+        with server.makefile("rb") as replies:
+            ending: Ending = pickle.load(replies)  # noqa: S301 - from our server
+    except (OSError, EOFError, pickle.UnpicklingError) as error:
+        raise WorldFailed(f"the simulator has ended without a result ({error})") from None
+    return ending

@@ -1,0 +1,203 @@
+"""`SimulatedWorld`: a `SystemWorld` in the runner of a simulation, with the faults that only that
+has.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import io
+import os
+import re
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, BinaryIO
+
+from cluster.masking.in_force import put_in_force
+from cluster.masking.mask import Secrets
+from cluster.trace import Event, Fault, Started
+from cluster.worlds.assertion_writes import Write
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.simulator.assertion_files import file_of
+from cluster.worlds.hosts.simulator.clocks import SECOND_NS
+from cluster.worlds.hosts.simulator.departures import blame
+from cluster.worlds.hosts.simulator.fixed_world import RUN
+from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
+from cluster.worlds.hosts.simulator.links import CLIENTS
+from cluster.worlds.message_points import MessageKind
+from cluster.worlds.real_time.event_loop import RunLoop, is_set_within
+from cluster.worlds.system.node import NodeSlot
+from cluster.worlds.system.preparation import PREPARE_TIMEOUT_S
+from cluster.worlds.system.world import SystemWorld
+from cluster.worlds.world import Moment
+
+_GRACE_NS = 60 * SECOND_NS
+_SILENT_NS = SECOND_NS // 5
+_COLLECT_S = 0.1
+_FULL_COLLECTION_EVERY = 50
+
+
+class _CollectingLoop(RunLoop):
+    """Collects garbage by the simulated time, and without a timer, which would cost stops.
+
+    That closes the connections which clients forgot. Python would do it after a number of new
+    objects, which differs with the tape of a replay and with what is installed.
+    """
+
+    _due_s = 0.0
+    _collections = 0
+
+    def time(self) -> float:
+        now_s = time.monotonic()
+        if now_s >= self._due_s:
+            self._due_s = now_s + _COLLECT_S
+            self._collections += 1
+            gc.collect(1 if self._collections % _FULL_COLLECTION_EVERY else 2)
+        return now_s
+
+
+class _WholeLog(io.RawIOBase):
+    """Reads a log with the part that has left the memory, see `logs`."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._offset = 0
+
+    def readable(self) -> bool:
+        return True
+
+    def tell(self) -> int:
+        return self._offset
+
+    def readinto(self, buffer: Any) -> int:
+        time.sleep(1e-6)  # with a clock that stands still, a long search would count as spinning
+        data = SUPERVISOR.logs.read(self._name, self._offset, len(buffer))
+        buffer[: len(data)] = data
+        self._offset += len(data)
+        return len(data)
+
+
+class SimulatedWorld(SystemWorld):
+    """Its hosts are `SimulatedHosts`."""
+
+    _new_loop = _CollectingLoop
+    _no_leader: tuple[list[str], int, int] = ([], 0, 0)
+    """The nodes that last had no leader, the messages until then, and how long that holds."""
+    _client_writes: Sequence[Write] = ()
+    """Those until `down`; what comes later differs from run to run."""
+
+    async def leaders(self, among: Sequence[str]) -> list[str]:
+        """See `Programs`. An election is mostly silence, and each question costs connections. So
+        nodes without a leader are asked again only after a message between nodes, or after a while.
+        """
+        now = ([*among], SUPERVISOR.network.messages_between_nodes())
+        if now == self._no_leader[:2] and time.monotonic_ns() < self._no_leader[2]:
+            return []
+        until_ns = time.monotonic_ns() + _SILENT_NS
+        leaders = await super().leaders(among)
+        self._no_leader = (*now, 0 if leaders else until_ns)
+        return leaders
+
+    async def up(self) -> None:
+        """See `World`."""
+        start_s = len(self.nodes) * (PREPARE_TIMEOUT_S + self.system.ready_timeout_s)
+        self.expect_end(round(start_s * SECOND_NS))
+        SUPERVISOR.assertions.expect(CLIENTS)
+        try:
+            await super().up()
+        except WorldFailed as failure:
+            words = re.findall(r"\w+", str(failure).partition("\n")[0])
+            departures = SUPERVISOR.departures(*(node for node in self.nodes if node in words))
+            raise WorldFailed(f"{failure}\n{blame(*departures)}") from failure
+
+    async def _prepare(self, slots: Sequence[NodeSlot]) -> None:
+        """In turn: `prepared` keeps a command's files only if no other changes files meanwhile."""
+        for slot in slots:
+            await super()._prepare([slot])
+
+    async def start_together(self, nodes: Sequence[str], **changes: Any) -> None:
+        """See `SystemWorld`."""
+        SUPERVISOR.end_preparation()
+        await super().start_together(nodes, **changes)
+
+    async def down(self) -> None:
+        """See `World`."""
+        await super().down()
+        self._client_writes = SUPERVISOR.assertions.newest(CLIENTS)
+        SUPERVISOR.end()
+
+    def _mask(self, secrets: Secrets) -> None:
+        """The supervisor masks the files: it stores them even if this runner never ends."""
+        if any(secrets) and (mask := SUPERVISOR.secrets.add(secrets)):
+            put_in_force(self, mask)
+
+    def _file_for_client(self) -> Path:
+        return Path(file_of(CLIENTS))
+
+    def _writes_of_clients(self) -> Sequence[Write]:
+        return self._client_writes
+
+    def _record(self, event: Event) -> None:
+        """Tell the supervisor what excuses assertions: a node that spins stops the runner too."""
+        super()._record(event)
+        if isinstance(event, Started) or (
+            isinstance(event, Fault) and event.action.startswith("disk-")
+        ):
+            SUPERVISOR.assertions.note(event)
+
+    def _open_log(self, slot: NodeSlot) -> BinaryIO:
+        name = str(slot.host.log.relative_to(RUN))
+        if SUPERVISOR.logs.has_hole(name):
+            return io.BufferedReader(_WholeLog(name))
+        return super()._open_log(slot)
+
+    def expect_end(self, duration_ns: int) -> None:
+        """Let the simulation end as unknown if it lasts much longer than this from now on."""
+        SUPERVISOR.set_deadline(duration_ns + _GRACE_NS)
+
+    def begin(self) -> None:
+        """See `SystemWorld`."""
+        super().begin()
+        SUPERVISOR.begin(self.start_ns)
+
+    async def clock_rate(self, node: str, drift_ppm: int) -> None:
+        """See `ClockFaults`."""
+        SUPERVISOR.set_clock(node, "set_rate", drift_ppm)
+        if drift_ppm:
+            self._fault("clock-rate", node)
+
+    def hold_message(self, nodes: Sequence[str]) -> None:
+        """See `Moments`."""
+        for node in SUPERVISOR.network.hold_message(nodes):
+            self._fault("hold", node)
+
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[MessageKind]:
+        """See `MessageCrashes`."""
+        SUPERVISOR.moment.watch_messages(nodes)
+        try:
+            await self.sleep(time_ns)
+        finally:
+            SUPERVISOR.moment.disarm()
+        return list(SUPERVISOR.moment.sample())
+
+    async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
+        """See `Moments`."""
+        loop = asyncio.get_running_loop()
+        reached = asyncio.Event()
+        report, reporting = os.pipe()
+        SUPERVISOR.moment.arm(nodes, moment, reporting)
+        os.close(reporting)
+        loop.add_reader(report, reached.set)
+        try:
+            await is_set_within(reached, timeout_ns / SECOND_NS)
+        finally:
+            SUPERVISOR.moment.disarm()
+            loop.remove_reader(report)
+            node = os.read(report, 256).decode()
+            os.close(report)
+        if node and moment.then in ("kill", "power", "hold"):
+            await self._crash_at(node, moment)
+        if node and moment.then in ("hold", "stall"):
+            self._fault(moment.then, node)
+        return node

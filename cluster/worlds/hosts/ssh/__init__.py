@@ -1,0 +1,1 @@
+"""Other machines as hosts: an agent on each runs the node and makes its faults."""

@@ -1,0 +1,31 @@
+"""The packet rules that cut clients off on a node's own host, and the device that leads to a peer.
+
+Pure text functions. `cluster.worlds.network.links` has the rules for links between nodes;
+`cluster.worlds.hosts.ssh.local_links` uses both.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+
+def render_shut(table: str, nodes: Sequence[str], port: int) -> str:
+    """Return the nft script that drops packets between `port` and all addresses but `nodes`.
+
+    `table` is family and name. Other ports, such as that of SSH, are not affected.
+    """
+    others = ", ".join(sorted(nodes))
+    chains = "\n".join(
+        f"  chain at_{hook} {{\n"
+        f"    type filter hook {hook} priority -9; policy accept;\n"
+        f"    tcp {end} {port} ip {far} != {{ {others} }} drop\n"
+        "  }"
+        for hook, end, far in (("input", "dport", "saddr"), ("output", "sport", "daddr"))
+    )
+    return f"table {table}\ndelete table {table}\ntable {table} {{\n{chains}\n}}\n"
+
+
+def device_of(route: str) -> str:
+    """Return the device in `route`, the output of ``ip -o route get ADDRESS``."""
+    words = route.split()
+    return words[words.index("dev") + 1]

@@ -1,0 +1,374 @@
+"""Remote hosts for the nodes of a system. Implements `SystemHosts` of
+`cluster.worlds.system.hosts`.
+
+An agent on each host carries out the commands (`cluster.worlds.hosts.ssh.system_commands`). The
+output of a program is copied to the run's folder while it runs, and the files of its disk at the
+end.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.node_names import OWN
+from cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write, take_record
+from cluster.worlds.disks.mounted.messages import LostWork
+from cluster.worlds.disks.mounted.power_disk import NameRule
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.hosts.ssh.agent_client import AgentClient
+from cluster.worlds.hosts.ssh.agent_messages import FileChunk, NodeExit, ProgramEnd, SystemOrder
+from cluster.worlds.hosts.ssh.agent_pool import Listener, check_reach, on_each, open_agents
+from cluster.worlds.hosts.ssh.clock_alignment import HostClock
+from cluster.worlds.hosts.ssh.node_commands import DISK
+from cluster.worlds.real_time.event_loop import is_set_within
+from cluster.worlds.system.programs import portable
+from cluster.worlds.world import DiskCrash, DiskFault, Limits, LinkFault
+
+_INSTALL_TIMEOUT_S = 700.0
+
+Ended = Callable[[int, int], None]
+
+
+class Struck(msgspec.Struct, frozen=True):
+    """The armed crash that has killed a program."""
+
+    crash: DiskCrash
+
+
+class RemoteHosts:
+    """The hosts of one run: the first of those that `reach` names."""
+
+    def __init__(
+        self,
+        nodes: Sequence[str],
+        directory: Path,
+        *,
+        reach: SshAccess,
+        port: int,
+        install: str,
+        files: Path,
+        name_rule: NameRule = "ext4",
+        zeros: bool = True,
+        seed: int = 0,
+    ) -> None:
+        """`port` is that of the nodes, and `install` the command that installs a missing program.
+
+        Files below `files` that a command names are copied to the host.
+        """
+        folder = directory.absolute() / "nodes"
+        self.hosts: Mapping[str, RemoteHost] = {
+            node: RemoteHost(node, folder / node, install, files) for node in nodes
+        }
+        self.network = RemoteNetwork(self.hosts)
+        self._reach = reach
+        self._port = port
+        self._name_rule = name_rule
+        self._zeros = zeros
+        self._seed = seed
+        self._run = f"{directory.name}-{secrets.token_hex(4)}"
+
+    def command(self, command: Sequence[str], install: str) -> list[str]:
+        """See `SystemHosts`. The agent looks for the program."""
+        return portable(command)
+
+    def version(self, command: Sequence[str], service: str = OWN) -> str:
+        """See `SystemHosts`: that of the first host."""
+        host = next(iter(self.hosts.values()))
+        return str(host.agent.call("system_version", command=portable(command))) if command else ""
+
+    async def open(self) -> None:
+        for host in self.hosts.values():
+            host.loop = asyncio.get_running_loop()
+        agents = await asyncio.to_thread(self._connect)  # after Ctrl-C, nothing more is made
+        await asyncio.to_thread(self._open, agents)
+
+    def close(self) -> None:
+        on_each(RemoteHost.close, list(self.hosts.values()))
+
+    def _connect(self) -> list[AgentClient]:
+        hosts = list(self.hosts.values())
+        agents = open_agents(self._reach, [host.listener for host in hosts], as_root=True)
+        for host, agent in zip(hosts, agents, strict=True):
+            host.connect(agent)
+        return agents
+
+    def _open(self, agents: Sequence[AgentClient]) -> None:
+        hosts = list(self.hosts.values())
+        addresses = {host.name: host.address for host in hosts}
+
+        def open_host(host: RemoteHost) -> None:
+            order = SystemOrder(
+                cluster=self._run,
+                node=host.name,
+                addresses=addresses,
+                port=self._port,
+                name_rule=self._name_rule,
+                zeros=self._zeros,
+                seed=self._seed,
+            )
+            host.folder = Path(host.agent.call("system_open", **msgspec.to_builtins(order)))
+            host.data = host.folder / "data"
+            host.agent.follow_clock(host.clock)
+
+        on_each(open_host, hosts)
+        if self._port:
+            check_reach(
+                [(host.address, self._port) for host in hosts],
+                dict(zip(self.hosts, agents, strict=True)),
+                f"open TCP port {self._port} between all hosts, and for this machine",
+            )
+        on_each(lambda agent: agent.call("system_stop_listening"), agents)
+
+
+class RemoteHost:
+    """The host of one node. Implements `SystemHost`."""
+
+    def __init__(self, name: str, folder: Path, install: str, files: Path) -> None:
+        """`folder` is the node's folder of the run on this machine."""
+        self.name = name
+        self.address = ""
+        self.folder = self.data = Path()
+        self.log = folder / "node.log"
+        self.killed_by: Struck | None = None
+        self.loop: asyncio.AbstractEventLoop
+        self.listener = Listener(self._receive, self._lose)
+        self._kept = folder
+        self._install = install
+        self._files = files
+        self._sent: dict[str, str] = {}
+        self._agent: AgentClient | None = None
+        self._armed: DiskCrash | None = None
+        self._ended: Ended | None = None
+        self._exit_code: int | None = None
+        self._gone = asyncio.Event()
+        self._lost = ""
+        self.clock = HostClock(same=False)
+
+    @property
+    def agent(self) -> AgentClient:
+        """The agent on the host. Raises WorldFailed if the connection is closed."""
+        if self._agent is None or self._lost:
+            raise WorldFailed(self._lost or "the connection to the host is closed")
+        return self._agent
+
+    def connect(self, agent: AgentClient) -> None:
+        self._kept.mkdir(parents=True, exist_ok=True)  # `close` copies the disk there
+        self._agent, self.address = agent, agent.address
+
+    def close(self) -> None:
+        """End the program, undo everything there, and copy the files of its disk."""
+        agent, self._agent = self._agent, None
+        if agent is None:
+            return
+        try:
+            if not self._lost:
+                agent.finish(self._kept, "system_")
+        finally:
+            agent.close()
+
+    # -- programs ----------------------------------------------------------------------------------
+
+    def write(self, name: str, text: str) -> Path:
+        """See `SystemHost`. The run's folder has a copy of files that are not on the disk."""
+        if not Path(name).is_absolute():
+            (self._kept / name).write_text(text, encoding="utf-8")
+        return Path(self.agent.call("system_write", name=name, data=text.encode()))
+
+    def expect_assertions(self) -> Path:
+        return self.data / MOUNTED_FILE
+
+    def assertion_writes(self) -> Iterable[Write]:
+        return take_record(self._kept)
+
+    def run(
+        self,
+        command: Sequence[str],
+        *,
+        user: str = "",
+        environment: Mapping[str, str] = {},
+        timeout_s: float = 60,
+    ) -> None:
+        self.agent.call(
+            "system_run",
+            _INSTALL_TIMEOUT_S,
+            command=self._with_files(command),
+            install=self._install,
+            user=user,
+            environment=dict(environment),
+            limit_s=timeout_s,
+        )
+
+    async def launch(
+        self, command: Sequence[str], *, user: str, environment: Mapping[str, str], ended: Ended
+    ) -> None:
+        self._ended, self.killed_by, self._exit_code = ended, None, None
+        self._gone.clear()
+        self.log.touch()
+        try:
+            await self.agent.ask(
+                "system_start",
+                command=await asyncio.to_thread(self._with_files, command),
+                install=self._install,
+                user=user,
+                environment=dict(environment),
+            )
+        except BaseException:
+            self._ended = None  # `kill` must not wait for a program that may never have started
+            raise
+
+    async def kill(self) -> None:
+        if self._ended is not None:
+            await self._do("kill")
+            await self._gone.wait()
+
+    async def terminate(self) -> None:
+        await self._do("terminate")
+
+    async def pause(self) -> None:
+        await self._do("pause")
+
+    async def resume(self) -> None:
+        await self._do("resume")
+
+    async def wait(self, timeout_s: float) -> int | None:
+        await is_set_within(self._gone, timeout_s)
+        return self._exit_code
+
+    # -- faults ------------------------------------------------------------------------------------
+
+    async def lose_power(self) -> None:
+        await self._do("lose_power")
+
+    async def lost_work(self) -> LostWork:
+        return msgspec.convert(await self._do("lost_work"), LostWork)
+
+    async def settle(self) -> None:
+        await self._do("settle")
+
+    def arm(self, crash: DiskCrash | None) -> None:
+        """See `SystemHost`. Blocks."""
+        self._armed = crash or self._armed  # it may strike while it is disarmed
+        self.agent.call("system_arm", crash=msgspec.to_builtins(crash))
+
+    async def set_realtime(self, offset_ns: int, drift_ppm: int) -> None:
+        await self._do("set_realtime", offset_ns, drift_ppm)
+
+    async def limit(self, limits: Limits) -> None:
+        await self.agent.ask("system_limit", **msgspec.to_builtins(limits))
+
+    async def disk_fault(self, fault: DiskFault) -> None:
+        await self.agent.ask("system_disk_fault", **msgspec.to_builtins(fault))
+
+    async def disk_heal(self) -> None:
+        await self._do("disk_heal")
+
+    async def limit_disk(self, disk_bytes: int) -> None:
+        await self._do("limit_disk", disk_bytes)
+
+    # -- private -----------------------------------------------------------------------------------
+
+    async def _do(self, what: str, *arguments: int) -> Any:
+        return await self.agent.ask("system_do", what=what, arguments=arguments)
+
+    def _with_files(self, command: Sequence[str]) -> list[str]:
+        """Copy the files that `command` names, and return it with their paths on the host."""
+        return [self._on_host(word) for word in map(str, command)]
+
+    def _on_host(self, word: str) -> str:
+        path = Path(word)
+        if not path.is_absolute() or not path.is_relative_to(self._files) or not path.is_file():
+            return word
+        if word not in self._sent:
+            name = f"files/{path.name}"
+            self._sent[word] = self.agent.call("system_write", name=name, data=path.read_bytes())
+        return self._sent[word]
+
+    def _receive(self, message: FileChunk | NodeExit | ProgramEnd) -> None:
+        if isinstance(message, ProgramEnd):
+            self._report_end(message)
+        elif isinstance(message, FileChunk) and message.name in (self.log.name, DISK):
+            with (self._kept / message.name).open("ab") as file:
+                file.write(message.data)
+        elif isinstance(message, FileChunk) and message.name == RECORD:
+            self._keep_writes(map(Write.of, message.data.splitlines()))
+
+    def _keep_writes(self, writes: Iterable[Write]) -> None:
+        """Give each the latest time that it can have had here, so none precedes its cause."""
+        with (self._kept / RECORD).open("ab") as record:
+            for write in writes:
+                at_ns = self.clock.here(write.at_ns) + self.clock.uncertainty_ns
+                record.write(write._replace(at_ns=at_ns).line())
+
+    def _lose(self, reason: str) -> None:
+        self._lost = self._lost or reason
+        self._report_end(ProgramEnd(-9, struck=False))
+
+    def _report_end(self, end: ProgramEnd) -> None:
+        with suppress(RuntimeError):  # the loop is closed: the run is over
+            self.loop.call_soon_threadsafe(self._finish, end)
+
+    def _finish(self, end: ProgramEnd) -> None:
+        ended, self._ended = self._ended, None
+        if ended is None:
+            return
+        if end.struck and self._armed is not None:
+            self.killed_by, self._armed = Struck(self._armed), None
+        self._exit_code = end.exit_code
+        self._gone.set()
+        ended(end.exit_code, round(self.loop.time() * 1e9))
+
+
+class RemoteNetwork:
+    """The faults of the links between the hosts; each applies those of its node. Methods block."""
+
+    def __init__(self, hosts: Mapping[str, RemoteHost]) -> None:
+        self._hosts = hosts
+        self._cut: tuple[tuple[str, str], ...] = ()
+        self._faults: dict[tuple[str, str], LinkFault] = {}
+        self._shut: tuple[str, ...] = ()
+
+    def cut(self, links: Sequence[tuple[str, str]]) -> None:
+        self._cut = tuple(links)
+        self._apply()
+
+    def cut_clients(self, nodes: Sequence[str]) -> None:
+        """Drop all packets between `nodes` and clients; replaces earlier such cuts."""
+        self._shut = tuple(nodes)
+        addresses = [host.address for host in self._hosts.values()]
+
+        def shut(host: RemoteHost) -> None:
+            host.agent.call("system_cut_clients", nodes=addresses, shut=host.name in nodes)
+
+        on_each(shut, list(self._hosts.values()))
+
+    def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
+        """Apply `fault` to these links; other bad links stay as they are."""
+        self._faults |= dict.fromkeys(links, fault)
+        self._apply()
+
+    def heal(self) -> None:
+        self._cut, self._faults = (), {}
+        self._apply()
+        if self._shut:
+            self.cut_clients(())
+
+    def peers(self) -> dict[str, list[str]]:
+        """Tell of no node: the hosts may talk for other reasons, and through routers."""
+        return {}
+
+    def _apply(self) -> None:
+        addresses = {host.name: host.address for host in self._hosts.values()}
+        faults = [(*link, msgspec.to_builtins(fault)) for link, fault in self._faults.items()]
+
+        def apply(host: RemoteHost) -> None:
+            host.agent.call("system_links", addresses=addresses, cut=self._cut, faults=faults)
+
+        on_each(apply, list(self._hosts.values()))

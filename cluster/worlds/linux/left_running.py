@@ -1,0 +1,12 @@
+"""What hosts write to the log of a command that has left processes behind.
+
+`cluster.worlds.hosts.namespaces.first` loads this file without packages.
+"""
+
+LEFT_RUNNING = "reprise: the command ended and left processes running, which are killed now"
+"""The line at the end of the log of a program that went to the background."""
+HOOK_LEFT_RUNNING = (
+    "reprise: a hook left a job in the background, which is killed now; "
+    "start a job that must stay from the node's command"
+)
+"""The same for the command of a hook, which writes to the same log."""

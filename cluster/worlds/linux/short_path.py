@@ -1,0 +1,36 @@
+"""A short name for the folder of a run's nodes: the path of a Unix socket has 107 bytes at most.
+
+Here it is a link. Nodes get a mount in its place, so that it stays short for programs that resolve
+links or ask for their working directory.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+import stat
+from pathlib import Path
+
+from cluster.worlds.linux.cleanup import outer_user
+from cluster.worlds.linux.repair_journal import Change, ChangeLog
+
+_TEMPORARY = Path("/tmp")  # noqa: S108 - TMPDIR may be as deep as the store
+
+
+def short_path(folder: Path, changes: ChangeLog) -> Path:
+    """Return a new link to `folder`, which `changes` removes; `folder` itself if there can be none.
+
+    The link's own folder holds nothing but such links.
+    """
+    links = _TEMPORARY / f"reprise-{outer_user()}-nodes"
+    link = links / secrets.token_hex(4)
+    try:
+        links.mkdir(mode=0o755, exist_ok=True)
+        found = links.lstat()
+        if found.st_uid != os.getuid() or not stat.S_ISDIR(found.st_mode):
+            return folder
+        changes.open(Change("file", str(link)))
+        link.symlink_to(folder)
+    except OSError:
+        return folder
+    return link

@@ -1,0 +1,26 @@
+"""The end of a program's log, masked, and the error in it."""
+
+import os
+from pathlib import Path
+
+from cluster.masking.in_force import masked
+from cluster.telling_line import telling_line
+
+_TAIL_BYTES = 4096
+_BACKTRACE_BYTES = 1 << 18
+"""How much may follow an error: Go prints the stack of every goroutine."""
+
+
+def log_tail(log: Path, start: int = 0, size_max: int = _TAIL_BYTES) -> str:
+    """Return the last lines of a log file, at most those after byte `start`."""
+    if not log.exists():
+        return ""
+    with log.open("rb") as file:
+        size = file.seek(0, os.SEEK_END)
+        file.seek(max(start, size - size_max))
+        return masked(file.read().decode(errors="replace")).strip()
+
+
+def error_in(log: Path, start: int = 0) -> str:
+    """Return the telling line of a program that has failed, whose output begins at byte `start`."""
+    return telling_line(log_tail(log, start, _BACKTRACE_BYTES))

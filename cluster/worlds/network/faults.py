@@ -1,0 +1,227 @@
+"""`HostNetwork`: all network faults between nodes that are joined by a bridge of this host.
+
+It keeps the current cuts and bad links and applies each with the right tool: cuts and plain loss
+with an nft table at the bridge (`links_table`), delay, jitter and duplication with netem or
+`packet_queue`, bandwidth with queues at the sender's device (`links_rates`). Changes are recorded
+before they are made, and undone by `heal` and `close`. Methods block for 10 to 100 ms: call them
+from a thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack, suppress
+
+import msgspec
+
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.linux.programs import LocalRunner
+from cluster.worlds.linux.repair_journal import Change, ChangeLog
+from cluster.worlds.network.links import Drops, Matrix
+from cluster.worlds.network.links_rates import has_netem, is_held, overtakable, shape, uses_netem
+from cluster.worlds.network.links_table import LinksTable
+from cluster.worlds.network.packet_queue import PacketQueue
+from cluster.worlds.network.packet_queue_daemon import Counts
+from cluster.worlds.world import LinkFault
+
+__all__ = ["HostNetwork", "NodeInterface", "is_held", "only_loss"]
+
+Link = tuple[str, str]
+
+
+class NodeInterface(msgspec.Struct, frozen=True, kw_only=True):
+    """The network interface of a node.
+
+    While a node is down its namespace is ``""`` or does not exist; then there is no device to
+    shape.
+    """
+
+    address: str
+    namespace: str
+    device: str = "eth0"
+    mac_address: str = ""
+    """Needed where the run shares the network namespace of its bridge with others."""
+
+
+class HostNetwork:
+    """The network of one run.
+
+    `namespace` is the network namespace of the nodes' bridge (``""``: our own). Where others have
+    bridges there too, `bridge` is its name.
+    """
+
+    def __init__(
+        self,
+        nodes: Mapping[str, NodeInterface],
+        *,
+        label: str,
+        namespace: str,
+        changes: ChangeLog,
+        seed: int,
+        bridge: str = "",
+    ) -> None:
+        """`label` (at most 20 letters and digits) makes the names of the run's rules unique."""
+        self._nodes = dict(nodes)
+        self._changes = changes
+        self._namespace = namespace
+        self._table = LinksTable(f"reprise_{label}", LocalRunner(namespace))
+        self._table_change = self._table.change(namespace)
+        self._queue = PacketQueue(label, namespace, changes, seed=seed, bridge=bridge)
+        self._netem = has_netem(LocalRunner())
+        self._cut: tuple[Link, ...] = ()
+        self._shut: tuple[str, ...] = ()
+        self._faults: dict[Link, LinkFault] = {}
+        self._shaped: dict[str, Change] = {}
+        self._reported: dict[str, int] = {}
+        """Packets that `swallowed` has already returned."""
+
+    def cut(self, links: Sequence[Link]) -> None:
+        """Drop all packets from first to second node of each link; replaces earlier cuts."""
+        self._cut = tuple(links)
+        self._apply_table()
+
+    def cut_clients(self, nodes: Sequence[str]) -> None:
+        """Drop all packets between `nodes` and clients; replaces earlier such cuts."""
+        self._shut = tuple(nodes)
+        self._apply_table()
+
+    def degrade(self, links: Sequence[Link], fault: LinkFault) -> None:
+        """Apply `fault` to these links; other bad links stay as they are."""
+        self._faults |= dict.fromkeys(links, overtakable(fault))
+        self._apply_table()
+        self._apply_queue()
+        self._apply_rates()
+
+    def move(self, node: str, place: NodeInterface) -> None:
+        """Set the interface of a restarted node and apply its faults there.
+
+        A restarted container has a new network namespace.
+        """
+        before, self._nodes[node] = self._nodes[node], place
+        if place.mac_address != before.mac_address:
+            self._apply_table()
+        self._shaped.pop(node, None)
+        if self._faults:
+            self._apply_rates()
+
+    def heal(self) -> None:
+        """Undo all faults; counts are kept."""
+        self._cut, self._shut, self._faults = (), (), {}
+        self._apply_table()
+        self._apply_queue()
+        self._apply_rates()
+
+    def drops(self) -> Drops:
+        """Return the packets dropped by cuts and plain loss."""
+        return self._table.drops()
+
+    def peers(self) -> dict[str, list[str]]:
+        """Return for each node the others that it has tried to reach, as far as that is known.
+
+        A cut has dropped packets for them, or the node's kernel has asked for their addresses.
+        """
+        dropped, found = self.drops().cut, {}
+        for node, place in self._nodes.items():
+            run = LocalRunner(place.namespace)
+            with suppress(WorldFailed):
+                if run.is_elsewhere():
+                    neighbours = run(["cat", "/proc/net/arp"]).split()
+                    found[node] = [
+                        peer
+                        for peer, other in self._nodes.items()
+                        if other.address in neighbours or dropped.get((node, peer))
+                    ]
+        return found
+
+    def packets(self) -> Counts:
+        return self._queue.counts()
+
+    def swallowed(self) -> dict[str, int]:
+        """Return the packets dropped on ``links`` and to and from ``clients`` since the last call.
+
+        Losses by netem are not counted.
+        """
+        drops = self.drops()
+        now = {
+            "links": drops.total() - sum(drops.shut.values()) + self.packets().lost,
+            "clients": sum(drops.shut.values()),
+        }
+        before, self._reported = self._reported, now
+        return {kind: now[kind] - before.get(kind, 0) for kind in now}
+
+    def close(self) -> None:
+        """Undo everything, even if a part fails.
+
+        Counts stay readable. A second call does nothing.
+        """
+        with ExitStack() as each:
+            for node in [*self._shaped]:
+                each.callback(self._changes.undo, self._shaped.pop(node))
+            each.callback(self._queue.close)
+            each.callback(self._changes.undo, self._table_change)
+            each.callback(self._table.forget)
+
+    def _apply_table(self) -> None:
+        self._changes.open(self._table_change)
+        self._table.apply(
+            Matrix(
+                addresses={name: place.address for name, place in self._nodes.items()},
+                cut=self._cut,
+                shut=self._shut,
+                loss={link: fault.loss for link, fault in self._faults.items() if only_loss(fault)},
+                mac_addresses=tuple(
+                    place.mac_address for place in self._nodes.values() if place.mac_address
+                ),
+            )
+        )
+
+    def _apply_queue(self) -> None:
+        self._queue.apply(
+            {
+                (place.address, target): fault
+                for node, place in self._nodes.items()
+                for target, fault in self._sent_by(node).items()
+                if is_held(fault) and not self._uses_netem(node)
+            }
+        )
+
+    def _sent_by(self, node: str) -> dict[str, LinkFault]:
+        """Return the faults of what `node` sends: address of the peer -> fault."""
+        return {
+            self._nodes[target].address: fault
+            for (source, target), fault in self._faults.items()
+            if source == node
+        }
+
+    def _uses_netem(self, node: str) -> bool:
+        return self._netem and uses_netem(self._sent_by(node))
+
+    def _apply_rates(self) -> None:
+        for node, place in self._nodes.items():
+            netem = self._uses_netem(node)
+            faults = {
+                address: fault
+                for address, fault in self._sent_by(node).items()
+                if fault.bandwidth_bps or (netem and is_held(fault))
+            }
+            self._apply_rates_of(node, place, faults, netem=netem)
+
+    def _apply_rates_of(
+        self, node: str, place: NodeInterface, faults: dict[str, LinkFault], *, netem: bool
+    ) -> None:
+        if not faults:
+            if node in self._shaped:
+                self._changes.undo(self._shaped.pop(node))
+            return
+        run = LocalRunner(place.namespace)
+        if not run.is_elsewhere():
+            return
+        change = Change("queue", place.device, place.namespace)
+        self._changes.open(change)
+        shape(run, place.device, faults, netem=netem, active=node in self._shaped)
+        self._shaped[node] = change
+
+
+def only_loss(fault: LinkFault) -> bool:
+    """Return whether the fault is plain loss, which `links_table` can do."""
+    return fault.loss > 0 and not is_held(fault)

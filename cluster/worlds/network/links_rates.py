@@ -1,0 +1,128 @@
+"""Traffic shaping at a node's network device: bandwidth, and with netem delay and loss.
+
+A root queue ``htb`` has one class for each bad link, chosen by the peer's address; other packets
+are not shaped. Links without a limit of bandwidth share a class if they have the same fault. Where
+netem cannot do it (see `uses_netem`) `packet_queue` delays packets, and only bandwidth is limited
+here.
+
+See tc(8), tc-htb(8) and tc-netem(8). netem's ``delay T J`` is uniform in T ± J, ours in [delay,
+delay + jitter].
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.linux.programs import Runner, missing_programs
+from cluster.worlds.linux.repair_journal import ROOT_QDISC
+from cluster.worlds.world import LinkFault
+
+_FULL_SPEED_BPS = 32_000_000_000
+_BURST_BYTES = 16_384
+_QUEUE_PACKETS = 1000
+_OVERTAKEN_NS = 10_000_000
+"""Delay of packets that others shall overtake, if the fault names none."""
+
+
+def has_netem(run: Runner) -> bool:
+    """Return whether this kernel has netem, tried in a temporary network namespace."""
+    try:
+        run(
+            ["unshare", "--net", "tc", "qdisc", "add", "dev", "lo", "root", "netem", "delay", "1ms"]
+        )
+    except WorldFailed:
+        return False
+    return True
+
+
+def is_held(fault: LinkFault) -> bool:
+    """Return whether packets must be held back, for delay, jitter or duplication."""
+    return bool(fault.delay_ns or fault.jitter_ns or fault.duplication)
+
+
+def overtakable(fault: LinkFault) -> LinkFault:
+    """Return `fault` with a delay if it reorders packets: only delayed ones can be overtaken."""
+    if not fault.reordering or fault.delay_ns or fault.jitter_ns:
+        return fault
+    return msgspec.structs.replace(fault, delay_ns=_OVERTAKEN_NS)
+
+
+def uses_netem(faults: Mapping[str, LinkFault]) -> bool:
+    """Return whether netem can do `faults` (peer address -> fault) at one device.
+
+    Current kernels refuse a second netem queue at a device if one of them duplicates packets (Linux
+    commit ec8e0e3d7ade). Then `packet_queue` does it; without iptables the kernel is asked.
+    """
+    held = [fault for fault, _ in _classes(faults) if is_held(fault)]
+    refused = len(held) > 1 and any(fault.duplication for fault in held)
+    return not refused or bool(missing_programs(["iptables"]))
+
+
+def _classes(faults: Mapping[str, LinkFault]) -> list[tuple[LinkFault, list[str]]]:
+    """Group addresses by fault; a limited bandwidth is not shared."""
+    shared: dict[tuple[LinkFault, str], list[str]] = {}
+    for address, fault in faults.items():
+        shared.setdefault((fault, address if fault.bandwidth_bps else ""), []).append(address)
+    return [(fault, addresses) for (fault, _), addresses in shared.items()]
+
+
+def shape(
+    run: Runner, device: str, faults: Mapping[str, LinkFault], *, netem: bool, active: bool
+) -> None:
+    """Apply `faults` (peer address -> fault) to what `device` sends.
+
+    `active`: our queues exist and are replaced.
+    """
+    if active:
+        run(["tc", "qdisc", "del", "dev", device, "root"])
+    run(["tc", "-batch", "-"], render_tree(device, faults, netem=netem))
+
+
+def render_tree(device: str, faults: Mapping[str, LinkFault], *, netem: bool) -> str:
+    """Return the lines for ``tc -batch`` that apply `faults` to what `device` sends."""
+    lines = [f"qdisc add dev {device} root handle {ROOT_QDISC} htb"]
+    for number, (fault, addresses) in enumerate(_classes(faults), 0x10):
+        child = f"{ROOT_QDISC}{number:x}"
+        rate = fault.bandwidth_bps or _FULL_SPEED_BPS
+        lines += [
+            (
+                f"class add dev {device} parent {ROOT_QDISC} classid {child} htb rate {rate}bit "
+                f"burst {_BURST_BYTES}"
+            ),
+            *(
+                (
+                    f"filter add dev {device} parent {ROOT_QDISC} protocol ip prio 1 u32 match ip "
+                    f"dst {address}/32 flowid {child}"
+                )
+                for address in addresses
+            ),
+        ]
+        if netem and is_held(fault):
+            words = _netem(fault)
+            lines.append(f"qdisc add dev {device} parent {child} handle {number:x}: netem {words}")
+        else:
+            lines.append(
+                f"qdisc add dev {device} parent {child} handle {number:x}: "
+                f"pfifo limit {_QUEUE_PACKETS}"
+            )
+    return "\n".join([*lines, ""])
+
+
+def _netem(fault: LinkFault) -> str:
+    half_ns = fault.jitter_ns // 2
+    words = []
+    if fault.delay_ns or fault.jitter_ns:
+        words.append(f"delay {(fault.delay_ns + half_ns) / 1000:g}us {half_ns / 1000:g}us")
+    words += [
+        f"{name} {share * 100:g}%"
+        for name, share in (
+            ("loss", fault.loss),
+            ("duplicate", fault.duplication),
+            ("reorder", fault.reordering),
+        )
+        if share
+    ]
+    return " ".join(words)

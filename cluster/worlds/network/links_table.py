@@ -1,0 +1,49 @@
+"""Loads the ruleset of `links` into the kernel as one nft table, and sums its counters.
+
+Replacing the table resets its counters, so they are read before. Packets dropped between reading
+and replacing are not counted.
+"""
+
+from __future__ import annotations
+
+from cluster.worlds.linux.programs import Runner
+from cluster.worlds.linux.repair_journal import Change
+from cluster.worlds.network.links import Drops, Family, Matrix, read_drops, render
+
+
+class LinksTable:
+    """The nft table `name` (letters, digits and ``_``) on the host where `run` runs programs."""
+
+    def __init__(self, name: str, run: Runner, *, family: Family = "bridge") -> None:
+        self._name = name
+        self._family: Family = family
+        self._run = run
+        self._matrix: Matrix | None = None
+        self._earlier = Drops()
+
+    def change(self, namespace: str = "") -> Change:
+        """Return the change to record before the first `apply`.
+
+        `namespace` is the table's network namespace.
+        """
+        return Change("nft-table", f"{self._family} {self._name}", namespace)
+
+    def apply(self, matrix: Matrix) -> None:
+        """Replace the table by the rules of `matrix`. Raises WorldFailed; then nothing
+        has changed.
+        """
+        self._earlier = self.drops()
+        self._run(["nft", "-f", "-"], render(matrix, self._name, self._family))
+        self._matrix = matrix
+
+    def drops(self) -> Drops:
+        """Return the packets dropped since the first `apply`."""
+        if self._matrix is None or self._matrix.is_empty():
+            return self._earlier
+        listing = self._run(["nft", "-j", "list", "table", self._family, self._name])
+        return self._earlier + read_drops(listing, self._matrix)
+
+    def forget(self) -> None:
+        """Read the counters for the last time; call this before the table is removed."""
+        self._earlier = self.drops()
+        self._matrix = None

@@ -1,0 +1,1 @@
+"""The reference cluster in containers, and the image of its nodes."""

@@ -1,0 +1,168 @@
+"""The Docker image of a node, built when it is missing or out of date.
+
+Its tag is a hash of the node's program, the Dockerfile, the versions of the dependencies and the
+base image, so an old image is never found by mistake. ``reprise-node:latest`` is the newest one,
+for docker-compose.yml.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shutil
+import tempfile
+import tomllib
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.docker.base import base_image, has_image, known_base
+from cluster.worlds.hosts.docker.command_output import output_of
+from cluster.worlds.hosts.docker.waits import await_image
+from cluster.worlds.hosts.docker.wheels import IMAGE, ImagePython, make_wheels, pins
+
+if TYPE_CHECKING:
+    from docker import DockerClient
+
+
+NAME = "reprise-node"
+USER_ID = 10001
+"""The user that nodes run as; the Dockerfile has the same number."""
+
+_LABEL = "reprise=image"
+
+_PYTHON_VERSION = (
+    "import sys, platform; print('%d.%d' % sys.version_info[:2], platform.machine(),"
+    " platform.libc_ver()[1].partition('.')[2] or 0)"
+)
+
+
+def node_image(client: DockerClient, base: str, say: Callable[[str], None]) -> str:
+    """Return the tag of the node image on `base` (``""``: any); build what is missing.
+
+    `say` gets a line for each step. Raises WorldMissing and WorldFailed.
+    """
+    tag = present_image(client, base)
+    if tag is not None:
+        return tag
+    base = base_image(client, base, say)
+    tag = _tag(client, base, "Dockerfile")
+    say(f"building {tag}")
+    with tempfile.TemporaryDirectory(prefix="reprise-image-") as scratch:
+        make_wheels(Path(scratch), _python_of(client, base))
+        _build(client, Path(scratch), "Dockerfile", base, tag)
+    client.images.get(tag).tag(NAME, "latest")
+    _remove_old(client, tag)
+    return tag
+
+
+def present_image(client: DockerClient, base: str = "") -> str | None:
+    """Return the tag of the node image on `base` (``""``: any), or None if there is no
+    current one.
+    """
+    known = known_base(client, base)
+    return _existing(client, known, "Dockerfile") if known else None
+
+
+def host_image(client: DockerClient, base: str, say: Callable[[str], None]) -> str:
+    """Return the tag of an image with Python and an SSH server: a test host for the world `ssh`."""
+    base = base_image(client, base, say)
+    tag = _existing(client, base, "Dockerfile.sshd")
+    if tag is not None:
+        return tag
+    tag = _tag(client, base, "Dockerfile.sshd")
+    say(f"building {tag}")
+    with tempfile.TemporaryDirectory(prefix="reprise-image-") as scratch:
+        _build(client, Path(scratch), "Dockerfile.sshd", base, tag)
+    return tag
+
+
+def program_files() -> list[Path]:
+    """Return the files of a node's program, as listed in the build configuration, in a
+    fixed order.
+    """
+    config = tomllib.loads((IMAGE / "pyproject.toml").read_text())
+    included = config["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
+    roots = [(IMAGE / source).resolve() for source in included]
+    return sorted(
+        path
+        for root in roots
+        for path in ([root] if root.is_file() else root.rglob("*"))
+        if path.is_file() and "__pycache__" not in path.parts
+    )
+
+
+def _remove_old(client: DockerClient, newest: str) -> None:
+    """Remove node images that are older than a day, out of date, and not used by a container."""
+    from docker.errors import APIError  # noqa: PLC0415 - an extra
+
+    yesterday = datetime.now(UTC) - timedelta(days=1)
+    for image in client.images.list(NAME, filters={"label": _LABEL}):
+        created = datetime.fromisoformat(image.attrs["Created"][:19] + "+00:00")
+        for tag in image.tags:
+            if created < yesterday and tag not in (newest, f"{NAME}:latest"):
+                with suppress(APIError):  # a container uses it
+                    client.images.remove(tag)
+
+
+def _existing(client: DockerClient, base: str, dockerfile: str) -> str | None:
+    tag = _tag(client, base, dockerfile)
+    return tag if has_image(client, tag) else None
+
+
+def _tag(client: DockerClient, base: str, dockerfile: str) -> str:
+    inputs = [IMAGE / dockerfile]
+    words = [str(client.images.get(base).id)]
+    name = f"{NAME}-sshd"
+    if dockerfile == "Dockerfile":
+        inputs += [IMAGE / "pyproject.toml", *program_files()]
+        words += pins()
+        name = NAME
+    return f"{name}:{_hash_of(inputs, words)}"
+
+
+def _hash_of(files: Iterable[Path], words: Iterable[str]) -> str:
+    digest = hashlib.sha256()
+    root = IMAGE.parent
+    for path in files:
+        content = path.read_bytes()
+        digest.update(f"{path.relative_to(root)}\0{len(content)}\0".encode() + content)
+    for word in words:
+        digest.update(f"{word}\0".encode())
+    return digest.hexdigest()[:12]
+
+
+def _python_of(client: DockerClient, base: str) -> ImagePython:
+    command = ["python3", "-c", _PYTHON_VERSION]
+    try:
+        output = output_of(client, base, f"image-{os.getpid()}", stderr=False, command=command)
+        version, machine, glibc = output.split()
+    except (WorldFailed, ValueError) as error:
+        raise WorldFailed(f"{base} has no Python that can run a node: {error}") from None
+    if int(glibc) == 0:
+        raise WorldFailed(f"{base} has no glibc; use a base such as Debian or Ubuntu")
+    return ImagePython(version, machine, int(glibc))
+
+
+def _build(client: DockerClient, context: Path, dockerfile: str, base: str, tag: str) -> None:
+    from docker.errors import BuildError  # noqa: PLC0415 - an extra
+
+    shutil.copy(IMAGE / dockerfile, context / "Dockerfile")
+    try:
+        build = partial(
+            client.images.build,
+            path=str(context),
+            tag=tag,
+            buildargs={"BASE_IMAGE": base},
+            labels=dict([_LABEL.split("=")]),
+            rm=True,
+            forcerm=True,
+        )
+        await_image(f"build {tag}", build)
+    except BuildError as error:
+        log = "".join(line.get("stream", "") for line in error.build_log)
+        raise WorldFailed(f"{tag} could not be built: {error}\n{log[-2000:]}") from None

@@ -1,0 +1,1 @@
+"""The reference cluster as processes of this machine."""

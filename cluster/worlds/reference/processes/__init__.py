@@ -1,0 +1,1 @@
+"""What the worlds share in which the reference cluster has real processes."""

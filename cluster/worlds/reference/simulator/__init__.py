@@ -1,0 +1,1 @@
+"""The reference cluster in simulation: pure nodes, called from one heap of events."""

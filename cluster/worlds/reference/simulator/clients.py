@@ -1,0 +1,113 @@
+"""Clients of a simulated cluster: requests to nodes, and their replies.
+
+Clients have a network of their own. Requests may be late, and are lost only with the node that
+received them, or while clients are cut off.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from cluster.reference.node.node import Node
+from cluster.requests import Reply, Request, refused, unknown
+from cluster.worlds.reference.simulator.kernel import Future, Kernel
+from cluster.worlds.reference.simulator.network import Network
+from cluster.worlds.reference.simulator.node_slot import NodeSlot
+from cluster.worlds.reference.simulator.recorder import Recorder
+from cluster.worlds.reference.simulator.scheduler import Scheduler
+
+CLIENT = "client"
+
+
+class Clients:
+    """Delivers requests to nodes and replies to clients.
+
+    Set `scheduler` after creation: the two refer to each other.
+    """
+
+    scheduler: Scheduler
+
+    def __init__(
+        self, kernel: Kernel, network: Network, places: Mapping[str, NodeSlot], recorder: Recorder
+    ) -> None:
+        self.kernel = kernel
+        self._network = network
+        self._places = places
+        self._recorder = recorder
+        self.requests = 0
+        """How many requests were sent so far."""
+        self.waiting = 0
+        """How many of them have neither an answer nor a timeout yet."""
+
+    def ask(self, node: str, request: Request, future: Future[Reply]) -> None:
+        """Send `request` to `node`; `future` gets the reply, if one comes."""
+        self.requests += 1
+        place = self._places[node]
+        for time_ns in self._network.arrivals(CLIENT, node, self.kernel.now_ns):
+            self.kernel.at(time_ns, self._deliver, place, self.requests, request, future)
+
+    def answer(self, place: NodeSlot, number: int, reply: Reply) -> None:
+        """Send the reply of a node to the client that waits for request `number`."""
+        future = place.waiting.pop(number, None)
+        if future is not None:
+            self._send(place, future, reply)
+
+    def lost(self, place: NodeSlot) -> None:
+        """End all requests that a stopped node had received as ``unknown``."""
+        pending, place.waiting = place.waiting, {}
+        reply = unknown("Unavailable", f"{place.name} died before it answered")
+        for future in pending.values():
+            self._send(place, future, reply)
+
+    def _deliver(
+        self, place: NodeSlot, number: int, request: Request, future: Future[Reply]
+    ) -> None:
+        node = place.node
+        if self._network.cuts and (CLIENT, place.name) in self._network.cuts:
+            self._network.dropped += 1
+            return
+        if node is None:
+            self._send(place, future, refused("Unavailable", f"{place.name} is down"))
+            return
+        if self.scheduler.held(place, self._deliver, place, number, request, future):
+            return
+        place.waiting[number] = future
+        self._recorder.delivered(place, number)
+        self.scheduler.act(place, _do_request, node, number, request)
+
+    def _send(self, place: NodeSlot, future: Future[Reply], reply: Reply) -> None:
+        leaves_ns = self.kernel.now_ns + place.disk.elapsed_ns
+        for time_ns in self._network.arrivals(place.name, CLIENT, leaves_ns):
+            self.kernel.at(time_ns, future.resolve, reply)
+
+
+def _do_request(local_ns: int, node: Node, number: int, request: Request) -> None:
+    node.request(number, request, local_ns)
+    node.work(local_ns)
+
+
+class SimConnection:
+    """A client's connection in simulation; see `cluster.worlds.world.Connection`."""
+
+    __slots__ = ("_clients", "node")
+
+    def __init__(self, clients: Clients, node: str) -> None:
+        self._clients = clients
+        self.node = node
+
+    async def call(self, request: Request, timeout_ns: int) -> Reply:
+        kernel = self._clients.kernel
+        future: Future[Reply] = Future(kernel)
+        self._clients.ask(self.node, request, future)
+        timeout = unknown(
+            "DeadlineExceeded", f"no answer from {self.node} within {timeout_ns / 1e9:g} s"
+        )
+        kernel.at(kernel.now_ns + timeout_ns, future.resolve, timeout)
+        self._clients.waiting += 1
+        try:
+            return await future
+        finally:
+            self._clients.waiting -= 1
+
+    def close(self) -> None:
+        """Do nothing: there is nothing to release."""

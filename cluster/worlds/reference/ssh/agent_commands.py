@@ -1,0 +1,260 @@
+"""The commands of the agent for a node of the reference cluster.
+
+They call the modules of the local world (`cluster.worlds.reference.local.site`,
+`cluster.worlds.reference.processes.same_host`) and of `cluster.worlds.linux`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import socket
+import tarfile
+import time
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.reference.node.process_config import ProcessConfig
+from cluster.worlds.disks.data_directories import DataDirectories
+from cluster.worlds.disks.directory_tree import DirectoryTree
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.ssh.abilities import missing_abilities
+from cluster.worlds.hosts.ssh.agent_messages import (
+    FileChunk,
+    HostAbilities,
+    NodeExit,
+    OpenedNode,
+    OpenOrder,
+)
+from cluster.worlds.hosts.ssh.file_follower import FileFollower
+from cluster.worlds.hosts.ssh.node_commands import DISK, NodeCommands, Send, opened, repair_host
+from cluster.worlds.linux.archives import unpack
+from cluster.worlds.linux.control_group import ControlGroup
+from cluster.worlds.linux.guard import Guard
+from cluster.worlds.linux.limits import limit_open_files
+from cluster.worlds.reference.local.process import NodeProcess
+from cluster.worlds.reference.local.site import LocalSite
+from cluster.worlds.reference.processes.host import Host
+from cluster.worlds.reference.processes.same_host import DisksAndClocks, SameHostOptions
+from cluster.worlds.world import DiskFault, FileDamage, Limits
+
+_REACH_TIMEOUT_S = 3.0
+
+
+class AgentCommands(NodeCommands):
+    """The commands for a node of the reference cluster, and those that examine the host."""
+
+    NAMES = (
+        *NodeCommands.NAMES,
+        *("examine", "reach", "read_clock", "stop_listening"),
+        *("dump", "lose_power", "signal", "start", "unpack"),
+        *("clock", "damage", "disk_fault", "disk_heal", "limit"),
+    )
+
+    def __init__(self, send: Send) -> None:
+        super().__init__(send)
+        self._node = ""
+        self._site: LocalSite | None = None
+        self._host: Host | None = None
+        self._surroundings: DisksAndClocks | None = None
+        self._directories: DataDirectories | None = None
+        self._process: NodeProcess | None = None
+        self._placeholder: asyncio.Server | None = None
+        self._group: ControlGroup | None = None
+        self._guard: Guard | None = None
+        self._mounted = False
+
+    # -- before and after a run --------------------------------------------------------------------
+
+    async def read_clock(self) -> int:
+        """Return CLOCK_MONOTONIC of this host. Each call also renews the lease."""
+        return time.monotonic_ns()
+
+    async def examine(self) -> HostAbilities:
+        """Return what this host can do. Changes nothing, but may build a library."""
+        return HostAbilities(
+            boot=boot(),
+            client=os.environ.get("SSH_CONNECTION", "").partition(" ")[0],
+            missing=await asyncio.to_thread(missing_abilities),
+        )
+
+    async def open(self, **order: Any) -> OpenedNode:
+        """Undo what killed agents left, and make the node's folder and reserve its port."""
+        wanted = msgspec.convert(order, OpenOrder)
+        repair_host()
+        changes = self._prepare(wanted.cluster, wanted.node, wanted.seed)
+        self._node = wanted.node
+        self._followers.append(FileFollower(self._folder / "trace.jsonl", lines=True))
+        self._mounted = wanted.power_disk
+        self._surroundings = DisksAndClocks(
+            SameHostOptions(
+                power_disk=wanted.power_disk, wall_clocks=wanted.wall_clocks, kek=wanted.kek
+            )
+        )
+        listen = (_bindable(wanted.address), wanted.port)
+        self._site = LocalSite(self._surroundings, listen=listen)
+        folders = {wanted.node: self._folder}
+        try:
+            self._host = (await self._site.open(self._folder.name, folders))[wanted.node]
+        except OSError as error:
+            raise WorldFailed(
+                f"cannot listen at port {wanted.port} of {wanted.address}: {error}"
+            ) from error
+        self._placeholder = await asyncio.start_server(_close_connection, *self._host.address)
+        self._directories = DataDirectories(folders)
+        self._port = self._host.address[1]
+        self._group = ControlGroup(f"reprise_{self._rule_name}", changes)
+        self._guard = Guard()
+        return OpenedNode(home=str(self._folder), listen=self._host.address, pid=os.getpid())
+
+    async def reach(self, addresses: list[tuple[str, int]]) -> list[str]:
+        """Try to connect to `addresses`; return those that cannot be reached, with the reason.
+
+        Until the nodes start, their agents listen there.
+        """
+        problems = await asyncio.gather(*(_unreached(host, port) for host, port in addresses))
+        return [problem for problem in problems if problem]
+
+    async def stop_listening(self) -> None:
+        """Stop listening at the node's address.
+
+        Connections are refused until the node listens there.
+        """
+        if self._placeholder is not None:
+            self._placeholder.close()
+            self._placeholder = None
+
+    shut_door = stop_listening
+
+    async def close(self) -> None:
+        """End the node and undo all changes, even if a part fails. May be called in any state."""
+        await self.stop_listening()
+        with ExitStack() as steps:
+            if self._site is not None:
+                steps.callback(self._site.close)
+            steps.callback(self._undo.close)
+            self._mounted = False
+        if self._guard is not None:
+            self._guard.dismiss()
+
+    # -- the node ----------------------------------------------------------------------------------
+
+    async def start(self, config: dict[str, Any]) -> int:
+        """Start the node; return its process id."""
+        process = await opened(self._host).start(
+            msgspec.convert(config, ProcessConfig), self._on_exit
+        )
+        assert isinstance(process, NodeProcess)
+        self._process = process
+        return process.pid
+
+    async def signal(self, number: int) -> None:
+        """Send a signal to the node's process."""
+        if self._process is not None:
+            await self._process.signal(signal.Signals(number))
+
+    async def lose_power(self) -> None:
+        await opened(self._host).lose_power()
+
+    async def dump(self) -> dict[str, Any]:
+        return await opened(self._host).dump()
+
+    def _on_exit(self, exit_code: int, ended_ns: int) -> None:
+        self._report_exit(NodeExit(exit_code, ended_ns))
+
+    # -- faults ------------------------------------------------------------------------------------
+
+    async def clock(self, offset_ns: int, drift_ppm: int) -> None:
+        """Set the error of the node's wall clock."""
+        opened(self._surroundings).clocks.set(self._node, offset_ns, drift_ppm)
+
+    async def limit(self, **limits: Any) -> None:
+        """Limit the running process: open files, and processor and memory if this user may."""
+        wanted = msgspec.convert(limits, Limits)
+        if self._process is not None and self._process.exit_code is None:
+            limit_open_files(self._process.pid, wanted.open_files)
+            await asyncio.to_thread(opened(self._group).apply, self._process.pid, wanted)
+
+    async def damage(self, **damage: Any) -> dict[str, Any]:
+        """Damage the node's disk in any way but a swap. The node must be down."""
+        self._power_on()
+        wanted = msgspec.convert(damage, FileDamage)
+        return await asyncio.to_thread(opened(self._directories).damage, [self._node], wanted)
+
+    async def disk_fault(self, **fault: Any) -> None:
+        opened(self._surroundings).disks.fault(self._node, msgspec.convert(fault, DiskFault))
+
+    async def disk_heal(self) -> None:
+        opened(self._surroundings).disks.of(self._node).heal()
+
+    # -- transfer of the disk ----------------------------------------------------------------------
+
+    async def pack(self) -> None:
+        self._power_on()
+        await super().pack()
+
+    async def unpack(self) -> None:
+        """Replace the node's disk by the received file `DISK`."""
+        self._power_on()
+        await asyncio.to_thread(_unpack, self._folder / DISK, self._folder / "data")
+
+    def take(self, piece: FileChunk) -> None:
+        """Append a received chunk to the file `DISK`."""
+        if piece.name == DISK:
+            with (self._folder / DISK).open("ab") as file:
+                file.write(piece.data)
+
+    def _power_on(self) -> None:
+        if self._mounted:
+            opened(self._surroundings).disks.of(self._node).power_on()
+
+
+def boot() -> str:
+    """Return an id of this machine's monotonic clock.
+
+    It consists of the boot id and the time namespace, if there is one.
+    """
+    namespace = Path("/proc/self/ns/time")
+    clocks = str(namespace.readlink()) if namespace.is_symlink() else ""
+    return Path("/proc/sys/kernel/random/boot_id").read_text().strip() + clocks
+
+
+def _bindable(address: str) -> str:
+    """Return `address` if this host has it.
+
+    Otherwise it is behind NAT, and the node listens on all addresses.
+    """
+    with socket.socket() as probe:
+        try:
+            probe.bind((address, 0))
+        except OSError:
+            return "0.0.0.0"  # noqa: S104 - otherwise the node cannot be reached
+    return address
+
+
+async def _close_connection(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    writer.close()
+
+
+async def _unreached(host: str, port: int) -> str:
+    try:
+        async with asyncio.timeout(_REACH_TIMEOUT_S):
+            _, writer = await asyncio.open_connection(host, port)
+    except (OSError, TimeoutError) as error:
+        return f"{host}:{port} ({str(error) or 'no answer'})"
+    writer.close()
+    return ""
+
+
+def _unpack(packed: Path, directory: Path) -> None:
+    directory.mkdir(exist_ok=True)
+    tree = DirectoryTree(directory, directory.parent / "kept")
+    tree.remove("")
+    with tarfile.open(packed) as tar:
+        unpack(tar, directory)
+    packed.unlink()
+    tree.files()

@@ -1,0 +1,128 @@
+"""The agent: a process that runs one node on a remote host, for a harness on another machine.
+
+``python -m cluster.worlds.ssh_agent`` is started over SSH and exchanges `agent_messages` on
+standard input and output. It is the parent of the node, so it gets the node's exit code, and the
+node dies with it. At the end of its input, or after `LEASE_S` without a message (the network drops
+everything, or the harness's machine hangs), it ends the node, undoes all changes of the host, and
+exits. A harness that is killed closes the connection, so the agent usually exits at once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+from typing import Any
+
+from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.hosts.ssh.agent_messages import (
+    Answer,
+    Call,
+    FileChunk,
+    FrameDecoder,
+    ToAgent,
+    ToHarness,
+    message_frame,
+)
+from cluster.worlds.hosts.ssh.system_commands import SystemCommands
+from cluster.worlds.reference.ssh.agent_commands import AgentCommands
+
+LEASE_S = 20.0
+"""How long the node runs at most after the last message from the harness."""
+_READ_BYTES = 1 << 16
+
+
+class _Connection:
+    """The connection to the harness: standard input and output."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._reader = reader
+        self._writer = writer
+        self._frames = FrameDecoder(ToAgent)
+        self.last_message_s = time.monotonic()
+
+    async def send(self, message: ToHarness) -> None:
+        """Send a message. If the harness is gone, end the input, so that `receive` returns None."""
+        self._writer.write(message_frame(message))
+        try:
+            await self._writer.drain()
+        except ConnectionError:
+            self._reader.feed_eof()
+
+    async def receive(self) -> list[Call | FileChunk] | None:
+        """Return the next messages, or None if the harness is gone."""
+        data = await self._reader.read(_READ_BYTES)
+        self.last_message_s = time.monotonic()
+        return list(self._frames.feed(data)) if data else None
+
+
+async def _run() -> None:
+    connection = await _connect()
+    commands = AgentCommands(connection.send)
+    system = SystemCommands(connection.send)
+    commands.acts |= {f"system_{name}": command for name, command in system.acts.items()}
+    tasks: set[asyncio.Task[Any]] = {
+        asyncio.create_task(one.follow()) for one in (commands, system)
+    }
+    serving = asyncio.create_task(_serve(connection, commands, tasks))
+    lease = asyncio.create_task(_wait_for_silence(connection))
+    try:
+        done, _ = await asyncio.wait({serving, lease}, return_when=asyncio.FIRST_COMPLETED)
+        for task in done:
+            task.result()
+    finally:
+        for task in (serving, lease, *tasks):
+            task.cancel()
+        await system.close()
+        await commands.close()
+
+
+async def _serve(
+    connection: _Connection, commands: AgentCommands, tasks: set[asyncio.Task[Any]]
+) -> None:
+    while (messages := await connection.receive()) is not None:
+        for message in messages:
+            if isinstance(message, FileChunk):
+                commands.take(message)
+                continue
+            task = asyncio.create_task(_answer(connection, commands, message))
+            tasks.add(task)
+            task.add_done_callback(tasks.discard)
+
+
+async def _answer(connection: _Connection, commands: AgentCommands, call: Call) -> None:
+    try:
+        value = await commands.acts[call.act](**call.arguments)
+        answer = Answer(call.number, value)
+    except WorldMissing as missing:
+        answer = Answer(call.number, failed=str(missing), remedy=missing.remedy)
+    except WorldFailed as failure:
+        answer = Answer(call.number, failed=str(failure))
+    except Exception as error:  # noqa: BLE001 - reported to the harness, which raises it
+        answer = Answer(call.number, failed=f"{call.act}: {type(error).__name__}: {error}")
+    await connection.send(answer)
+
+
+async def _wait_for_silence(connection: _Connection) -> None:
+    """Return when no message has come for `LEASE_S`."""
+    while (left_s := connection.last_message_s + LEASE_S - time.monotonic()) > 0:  # noqa: ASYNC110
+        await asyncio.sleep(left_s)
+
+
+async def _connect() -> _Connection:
+    loop = asyncio.get_running_loop()
+    reader = asyncio.StreamReader()
+    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin.buffer)
+    transport, protocol = await loop.connect_write_pipe(
+        lambda: asyncio.StreamReaderProtocol(asyncio.StreamReader()), sys.stdout.buffer
+    )
+    return _Connection(reader, asyncio.StreamWriter(transport, protocol, reader, loop))
+
+
+def main() -> None:
+    """Run the agent until the harness is gone."""
+    asyncio.run(_run())
+
+
+if __name__ == "__main__":
+    main()

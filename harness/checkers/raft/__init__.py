@@ -1,1 +1,0 @@
-"""Checkers of Raft itself, from the trace: invariants, agreement, membership, liveness."""

@@ -1,0 +1,1 @@
+"""Checkers of durability: acknowledged operations, disk images, and the ledgers of disks."""

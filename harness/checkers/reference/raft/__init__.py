@@ -1,0 +1,1 @@
+"""Checkers of Raft itself, from the trace: invariants, agreement, liveness."""

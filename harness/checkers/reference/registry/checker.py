@@ -1,0 +1,520 @@
+"""Compares every applied entry of every node with the reference model of the writer registry.
+
+For each `Applied` and `Halted` event the reference model says what must happen, given how far the
+store of that node was ahead of the log. docs/checkers.md states the rules.
+
+The model has the repaired behaviour, so a cluster with the original one, which halts on a replayed
+older registration (the seeded bug HZ-1), is invalid. With the option ``expect_halt`` (``rollback``,
+``collision``, ``malformed``, ``kek``) the scenario poisons the cluster on purpose with
+``propose_raw``. The run is then valid if exactly that halt happened, and unknown if the poison was
+not committed.
+
+Enough voters must halt that the others are no quorum. More cannot be required: a node that halted
+no longer sends messages, and its last ones may be lost. Half of an even number of voters can then
+neither learn that the entry is committed nor elect a leader that would tell them.
+
+Whether a replay or a halt wrote nothing is asked of the node's disk. ``noops_on_trust`` counts the
+replays that no disk has seen, for which only the node's own report is checked.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable
+from typing import Any
+
+from cluster.reference.encryption.identity import node16
+from cluster.reference.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION
+from cluster.trace import Applied, Event, Fault, Halted, HitPoint, Installed, Started, Stopped
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import LastCrash, concluded, finding, prioritise_findings
+from harness.checkers.invariant_names import writer_name
+from harness.checkers.memberships import members_at
+from harness.checkers.reference.raft.replica_state import ReplicaState, corrupt_replicas
+from harness.checkers.reference.registry.reference_model import (
+    HALT_KINDS,
+    Expectation,
+    ReferenceRegistry,
+    Version,
+    reference_registries,
+)
+from harness.checkers.traits import Tick, Traits
+
+_INVARIANT_OF_KIND = {
+    "rollback": "rollback-halts",
+    "collision": "collision-halts",
+    "kek": "no-entry-skipped",
+    "malformed": "no-entry-skipped",
+}
+
+_FACTS = (
+    "concurrent_registrations",
+    "halts_expected",
+    "halts_unexpected",
+    "registrations_applied",
+    "registrations_committed",
+    "replayed_entries",
+    "replayed_noops",
+    "replayed_registrations",
+    "rollbacks_halted",
+    "collisions_halted",
+    "malformed_halted",
+    "missing_keys_halted",
+    "failures_halted",
+)
+_HALT_FACTS = {
+    "rollback": "rollbacks_halted",
+    "collision": "collisions_halted",
+    "malformed": "malformed_halted",
+    "kek": "missing_keys_halted",
+}
+"""Kind of a deterministic halt -> the fact that counts it."""
+_NOOPS = ("noop", "noop_older")
+
+
+class RegistryModel:
+    """Checks the writer registry. `check` may be called for any number of runs."""
+
+    name = "registry"
+    traits = Traits(
+        promise="nodes",
+        ticks=(
+            Tick(
+                "replays of an equal epoch changed nothing",
+                "{replayed_noops} of {replayed_noops}, older epochs included",
+                caveat="{noops_on_trust} taken on trust, without a disk's ledger",
+            ),
+            Tick("rollbacks halted the replica", "{rollbacks_halted} of {rollbacks_halted}"),
+        ),
+    )
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; reads option ``expect_halt``."""
+        return _RunCheck(self.name, run).verdict()
+
+
+class _RunCheck:
+    """The check of one run."""
+
+    def __init__(self, checker: str, run: Run) -> None:
+        self._checker = checker
+        self._run = run
+        self._facts: Counter[str] = Counter(dict.fromkeys(_FACTS, 0))
+        self._evidence: list[dict[str, Any]] = []
+        self._crashes = LastCrash()
+        self._replicas: dict[tuple[str, int], ReplicaState] = defaultdict(ReplicaState)
+        self._without_key = {
+            node
+            for operation in run.history
+            if operation.f == "reconfigure" and operation.type != "invoke"
+            if not operation.value.get("encryption", True)
+            for node in operation.value.get("nodes", ())
+        }
+        """Nodes that a fault started without a key-encryption key."""
+        self._halted_replicas: dict[tuple[str, int], str] = {}
+        """(node, group) -> kind of its deterministic halt."""
+        self._models = dict(reference_registries(run.trace))
+        self._facts["registrations_committed"] = sum(
+            model.registrations for model in self._models.values()
+        )
+        handlers: dict[type, Callable[[Any], None]] = {
+            Applied: self._applied,
+            Fault: self._fault,
+            Halted: self._halted,
+            HitPoint: self._hit,
+            Installed: lambda event: self._replica(event).installed(event),
+            Started: self._started,
+            Stopped: self._stopped,
+        }
+        for event in run.trace:
+            handler = handlers.get(type(event))
+            if handler is not None:
+                handler(event)
+
+    def verdict(self) -> Verdict:
+        """Return the verdict after all events."""
+        self._facts["concurrent_registrations"] = _concurrent_registrations(self._run)
+        self._check_final_state()
+        missing = self._check_expected_halts()
+        if not missing and not self._facts["registrations_applied"] and not self._halted_replicas:
+            missing = "no registration was applied by any node"
+        evidence = prioritise_findings(self._evidence)
+        return concluded(self._checker, dict(self._facts), evidence, idle=missing)
+
+    # -- events that only change the state of a replica ------------------------------------------
+
+    def _replica(self, event: Event) -> ReplicaState:
+        return self._replicas[event.node, event.group]
+
+    def _model(self, group: int) -> ReferenceRegistry:
+        model = self._models.get(group)
+        if model is None:
+            model = self._models[group] = ReferenceRegistry(())
+        return model
+
+    def _hit(self, event: HitPoint) -> None:
+        self._crashes.observe(event)
+        self._replica(event).hit(event)
+
+    def _fault(self, event: Fault) -> None:
+        if event.node:
+            for group in self._models:
+                self._replicas[event.node, group].fault(event)
+
+    def _stopped(self, event: Stopped) -> None:
+        self._crashes.observe(event)
+        for (node, group), replica in self._replicas.items():
+            if node != event.node:
+                continue
+            if event.cause == "stop" and replica.must_halt and not replica.halted_at:
+                index = replica.poisoned_at
+                what = (
+                    f"{node} restarted with entry {index} committed, "
+                    "at which it had halted before, "
+                    f"and did not halt again"
+                )
+                self._violation("no-entry-skipped", what, node=node, group=group, index=index)
+            replica.stopped(event)
+
+    def _started(self, event: Started) -> None:
+        self._crashes.observe(event)
+        replica = self._replica(event)
+        poisoned = replica.poisoned_at
+        if poisoned and replica.stop_cause == "halt" and event.commit < poisoned:
+            what = (
+                f"{event.node} halted at entry {poisoned} and restarted with commit index "
+                f"{event.commit}, so it does not halt again while it starts"
+            )
+            self._violation("no-entry-skipped", what, event, index=poisoned)
+        replica.started(event)
+
+    # -- applied entries ---------------------------------------------------------------------------
+
+    def _applied(self, event: Applied) -> None:
+        replica = self._replica(event)
+        self._check_order(event, replica)
+        registration = event.opcode == OPCODE_REGISTRATION
+        if replica.is_replay(event):
+            self._facts["replayed_entries"] += 1
+            self._facts["replayed_registrations"] += registration
+            self._facts["replayed_noops"] += event.decision in _NOOPS
+            if event.decision in _NOOPS and self._disk_writes(event) is None:
+                self._facts["noops_on_trust"] += 1
+        if event.decision == "halt":
+            self._check_halt(event, replica)
+            return
+        self._facts["registrations_applied"] += registration
+        error = replica.store_error
+        if error is not None and error.index == event.index:
+            what = (
+                f"{event.node} took decision {event.decision} at entry {event.index} although its "
+                "store "
+                f"failed there ({error.point})"
+            )
+            self._violation("storage-fault-halts", what, event)
+        if event.opcode in ENCRYPTION_OPCODES:
+            self._check_decision(event, replica)
+        replica.took(event)
+
+    def _check_order(self, event: Applied, replica: ReplicaState) -> None:
+        """Check that entries are applied one after the other, none twice, none after a halt."""
+        index, applied = event.index, replica.applied
+        if replica.halted_at:
+            what = f"{event.node} applied entry {index} after it had halted at {replica.halted_at}"
+            self._violation("no-entry-skipped", what, event)
+        elif (
+            index == applied + 1 or applied < 0 or (index <= applied and event.decision == "lease")
+        ):
+            return
+        elif index > applied:
+            what = f"{event.node} skipped from entry {applied} to {index}"
+            self._violation("no-entry-skipped", what, event)
+        else:
+            what = (
+                f"{event.node} applied entry {index} again although its store already had {applied}"
+            )
+            self._violation("entries-applied-once", what, event)
+
+    def _check_decision(self, event: Applied, replica: ReplicaState) -> None:
+        """Compare an applied encryption entry with the model: decision, row before, row after and
+        writes.
+        """
+        model = self._model(event.group)
+        expected = model.expectations.get(event.index)
+        if expected is None:
+            if model.halt is None:
+                what = f"{event.node} applied an uncommitted encryption entry at {event.index}"
+                self._violation("state-matches-log", what, event)
+            return
+        if expected.decision == "halt":
+            self._report_missing_halt(event, expected)
+            return
+        if event.opcode != OPCODE_REGISTRATION:
+            self._check_key_change(event, expected, replica)
+            return
+        version = self._row_before(event, replica, model, expected)
+        if version is None:
+            return
+        ahead = version.index >= event.index
+        decision = "noop" if ahead else expected.decision
+        wrote = event.decision in ("insert", "advance")
+        if decision == "noop":
+            if wrote or event.row_writes or event.row_after != event.row_before:
+                what = (
+                    f"{event.node} changed the row of {self._writer_text(event)} at entry "
+                    f"{event.index} "
+                    f"({event.decision}, {event.row_writes} writes), "
+                    f"where epoch {event.epoch_entry} over "
+                    f"epoch {version.last_epoch} must change nothing"
+                )
+                self._violation("replay-changes-nothing", what, event)
+            elif self._disk_writes(event):
+                what = (
+                    f"{event.node} wrote to its disk or synced it at entry {event.index}, where "
+                    f"epoch {event.epoch_entry} of {self._writer_text(event)} over epoch "
+                    f"{version.last_epoch} must write nothing"
+                )
+                self._violation("replay-changes-nothing", what, event)
+        elif event.decision != decision or event.row_after != expected.after.row:
+            what = (
+                f"{event.node} decided {event.decision} at entry {event.index} "
+                f"({self._writer_text(event)}, epoch {event.epoch_entry}) "
+                f"and left row {event.row_after.hex() or 'none'}; "
+                f"expected {decision} and {expected.after.row.hex()}"
+            )
+            self._violation("state-matches-log", what, event)
+
+    def _disk_writes(self, event: Applied | Halted) -> int | None:
+        """Return the writes and syncs that the disk saw during an entry; None if it is unknown."""
+        writes = self._run.entry_writes.get((event.node, event.incarnation))
+        return None if writes is None else writes.count(event.group, event.index)
+
+    def _check_key_change(
+        self, event: Applied, expected: Expectation, replica: ReplicaState
+    ) -> None:
+        """Compare a change of data keys with the model. A replay over a newer store
+        does nothing.
+        """
+        allowed = {expected.decision}
+        if replica.is_replay(event) or event.index <= replica.horizon:
+            allowed |= {"noop"} if expected.decision == "keys" else {"noop", "rejected"}
+        if event.decision not in allowed:
+            what = (
+                f"{event.node} decided {event.decision} at entry {event.index}, "
+                "a change of data keys; "
+                f"expected {expected.decision}"
+            )
+            self._violation("state-matches-log", what, event)
+
+    def _report_missing_halt(self, event: Applied, expected: Expectation) -> None:
+        kind = HALT_KINDS[expected.error_class]
+        why = kind
+        if expected.registration is not None:
+            why = (
+                f"{kind}: {self._writer_text(event)}, epoch {event.epoch_entry}, "
+                f"row at epoch {expected.before.last_epoch}"
+            )
+        what = (
+            f"{event.node} must halt at entry {event.index} ({why}), but decided {event.decision}"
+        )
+        self._violation(_INVARIANT_OF_KIND[kind], what, event)
+
+    def _row_before(
+        self, event: Applied, replica: ReplicaState, model: ReferenceRegistry, expected: Expectation
+    ) -> Version | None:
+        """Return the version of the row that the node had; report it and return None if it must not
+        have it.
+        """
+        before = event.row_before
+        if before == expected.before.row:
+            return expected.before
+        for version in model.ahead(expected.key, event.index, replica.horizon):
+            if version.row == before:
+                return version
+        if replica.row_corrupt and len(before) == 11:
+            what = (
+                f"{event.node} decided {event.decision} at entry {event.index} over a corrupt row"
+            )
+            self._violation("storage-fault-halts", what, event)
+            return None
+        older = before in (b"", *model.rows_before(expected.key, event.index))
+        what = (
+            f"{event.node} had row {before.hex() or 'none'} for {self._writer_text(event)} before "
+            "entry "
+            f"{event.index}; expected {expected.before.row.hex() or 'none'}"
+        )
+        self._violation("rows-never-go-back" if older else "state-matches-log", what, event)
+        return None
+
+    # -- halts -------------------------------------------------------------------------------------
+
+    def _halted(self, event: Halted) -> None:
+        self._check_halt(event, self._replica(event))
+
+    def _check_halt(self, event: Applied | Halted, replica: ReplicaState) -> None:
+        if replica.judged_halt and replica.halted_at == event.index:
+            return
+        replica.halted(event)
+        replica.judged_halt = True
+        expected = self._model(event.group).expectations.get(event.index)
+        same_error = expected is not None and expected.error_class == event.error_class
+        if same_error and expected is not None and expected.decision == "halt":
+            self._note_expected_halt(event, replica)
+            return
+        cause = replica.local_cause(event.index, event.error_class) or (
+            event.node in self._without_key and event.error_class == "KekNotConfigured"
+        )
+        if cause:
+            self._facts["halts_expected"] += 1
+            self._facts["failures_halted"] += 1
+            return
+        self._facts["halts_unexpected"] += 1
+        self._report_unexpected_halt(event, replica, expected)
+
+    def _note_expected_halt(self, event: Applied | Halted, replica: ReplicaState) -> None:
+        kind = HALT_KINDS[event.error_class]
+        self._facts["halts_expected"] += 1
+        self._facts[_HALT_FACTS[kind]] += 1
+        self._halted_replicas[event.node, event.group] = kind
+        replica.poisoned_at = event.index
+        if isinstance(event, Applied) and (event.row_writes or event.row_after != event.row_before):
+            what = f"{event.node} halted at entry {event.index} ({kind}) but changed the row"
+            self._violation(_INVARIANT_OF_KIND[kind], what, event)
+        elif self._disk_writes(event):
+            what = f"{event.node} halted at entry {event.index} ({kind}) but wrote to its disk"
+            self._violation(_INVARIANT_OF_KIND[kind], what, event)
+
+    def _report_unexpected_halt(
+        self, event: Applied | Halted, replica: ReplicaState, expected: Expectation | None
+    ) -> None:
+        what = f"{event.node} halted unexpectedly at entry {event.index} ({event.error_class})"
+        if expected is None:
+            self._violation("no-unexpected-halt", what, event)
+            return
+        if expected.decision == "halt":
+            what = (
+                f"{event.node} halted at entry {event.index} with {event.error_class}, "
+                f"where every replica must halt with {expected.error_class}"
+            )
+            self._violation("no-unexpected-halt", what, event)
+            return
+        equal_epoch = False
+        if isinstance(event, Applied) and event.opcode != OPCODE_REGISTRATION:
+            what += f", which changes data keys; expected {expected.decision}"
+        elif isinstance(event, Applied):
+            equal_epoch = event.epoch_entry == event.epoch_row
+            is_replay = replica.is_replay(event)
+            doing = "replaying" if is_replay else "applying"
+            right = "ignored the replay" if is_replay else "gone on"
+            what = (
+                f"{event.node} halted at entry {event.index} ({event.error_class}) while {doing} "
+                f"the registration of {self._writer_text(event)} at epoch {event.epoch_entry} "
+                f"over a row at epoch {event.epoch_row}; it should have {right}"
+            )
+        self._violation(
+            "replay-changes-nothing" if equal_epoch else "no-unexpected-halt", what, event
+        )
+
+    def _check_expected_halts(self) -> str:
+        """Compare the poison in the logs with the scenario; return the missing stimulus,
+        or ``""``.
+        """
+        expected = self._run.options.get("expect_halt") or ""
+        poisons = [(group, model.halt) for group, model in self._models.items() if model.halt]
+        for group, poison in poisons:
+            self._check_poison(group, poison, expected)
+        if expected and not poisons:
+            return f"the poison ({expected}) was never committed"
+        return ""
+
+    def _check_poison(self, group: int, poison: Expectation, expected: str) -> None:
+        kind = HALT_KINDS[poison.error_class]
+        fields: dict[str, Any] = {"group": group, "index": poison.index}
+        if kind != expected:
+            what = (
+                f"entry {poison.index} halts every replica ({kind}), and the scenario "
+                f"{'expects ' + expected if expected else 'does not expect a halt'}"
+            )
+            self._violation("requests-never-halt", what, **fields)
+            return
+        if not any(operation.f == "propose_raw" for operation in self._run.history):
+            what = f"entry {poison.index} ({kind}) was accepted by the public API"
+            self._violation("requests-never-halt", what, **fields)
+        halted = [
+            node
+            for (node, halted_group), halt_kind in self._halted_replicas.items()
+            if halted_group == group and halt_kind == kind
+        ]
+        members = members_at(self._run.trace, group, poison.index, self._run.nodes)
+        if members.has_without(halted):
+            voters = [node for node in halted if node in members.voters]
+            what = (
+                f"entry {poison.index} ({kind}) was committed, "
+                f"but only {len(voters)} of {len(members.voters)} "
+                f"voters halted at it ({', '.join(sorted(voters)) or 'none'}), "
+                "and the others are a quorum"
+            )
+            self._violation(_INVARIANT_OF_KIND[kind], what, **fields)
+
+    # -- the end of the run ------------------------------------------------------------------------
+
+    def _check_final_state(self) -> None:
+        """Check that the final rows of each node are those of the model at its applied index."""
+        corrupt = corrupt_replicas(self._run.trace)
+        for node, groups in self._run.final_state.items():
+            for state in groups.values():
+                if state["recovering"] or (node, state["group"]) in corrupt:
+                    continue
+                model = self._model(state["group"])
+                rows = model.rows_at(state["applied"])
+                expected_rows = sorted(version.row.hex() for version in rows.values())
+                actual_rows = sorted(state["rows"].values())
+                if expected_rows != actual_rows:
+                    what = (
+                        f"{node} ends at entry {state['applied']} with registry rows "
+                        f"{actual_rows}, "
+                        f"expected {expected_rows}"
+                    )
+                    fields: dict[str, Any] = {
+                        "node": node,
+                        "group": state["group"],
+                        "index": state["applied"],
+                    }
+                    self._violation("state-matches-log", what, **fields)
+
+    # -- findings ----------------------------------------------------------------------------------
+
+    def _writer_text(self, event: Applied) -> str:
+        return f"{writer_name(event.full_node_id)} under key {event.dek_id}"
+
+    def _violation(
+        self, invariant: str, what: str, event: Event | None = None, **fields: Any
+    ) -> None:
+        node = event.node if event is not None else fields.get("node", "")
+        self._evidence.append(
+            finding(
+                self._checker,
+                invariant,
+                what + self._crashes.words(node, event),
+                event,
+                crash_point=self._crashes.of(node),
+                **fields,
+            )
+        )
+
+
+def _concurrent_registrations(run: Run) -> int:
+    """Return the number of ``register`` operations invoked while another one of the same row was
+    open.
+    """
+    open_rows: dict[int, tuple[int, int]] = {}
+    concurrent = 0
+    for operation in run.history:
+        if operation.f != "register":
+            continue
+        if operation.type == "invoke":
+            value = operation.value
+            row = (value["dek_id"], node16(value["full_node_id"]))
+            concurrent += row in open_rows.values()
+            open_rows[operation.process] = row
+        elif operation.type != "info":
+            open_rows.pop(operation.process, None)
+    return concurrent
