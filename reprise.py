@@ -13,127 +13,94 @@
   `CounterSums`, `DurableRegisters`, `FencedLock`, `Linearizability`, `SetFull`, `Watch`.
 * Faults: `Nemesis`, `Package`, `World`, `LinkFault`.
 
-docs/python.md has examples.
+docs/python.md has examples. A name is loaded at its first use.
 """
 
-from cluster.systems.http_client import HttpClient
-from cluster.systems.mariadb import Client as MySQLClient
-from cluster.systems.postgresql import Client as PostgreSQLClient
-from cluster.systems.redis import Client as RedisClient
-from cluster.systems.replies import BadReply, decoding
-from cluster.systems.system import Fail, Node, Service, System
-from cluster.worlds.world import LinkFault, World
-from commands.campaign.project.lookup import find_project
-from commands.cli.programs import Result, check, explore, load, replay, run, search, shrink
-from harness.check.durable_registers import DurableRegisters
-from harness.check.run_checker import Linearizability
-from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.objects.bank import Bank
-from harness.checkers.objects.counter_sums import CounterSums
-from harness.checkers.objects.fenced_lock import FencedLock
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.objects.watch import Watch
-from harness.checkers.traits import Traits
-from harness.errors import HarnessError
-from harness.generator import (
-    any_of,
-    cycle,
-    delay,
-    each_thread,
-    limit,
-    mix,
-    phases,
-    repeat,
-    stagger,
-    time_limit,
-    until_ok,
-)
-from harness.history.journal import load_history
-from harness.history.operation import Operation
-from harness.runner.client import Nemesis
-from harness.runner.test import Workload
-from harness.version import VERSION
-from nemesis.package import Package
-from reports.results.nights import load_nights
-from reprise_child import Answer
-from workloads.promise.base import Promise
-from workloads.promise.calls import Call
-from workloads.promise.parts import (
-    Action,
-    always,
-    argument_of,
-    eventually,
-    operation,
-    read,
-    result_of,
-    unique,
-)
+from importlib import import_module
+from typing import TYPE_CHECKING
 
-__version__ = VERSION
+_PLACES = {
+    "HttpClient": "cluster.systems.http_client",
+    "MySQLClient": "cluster.systems.mariadb:Client",
+    "PostgreSQLClient": "cluster.systems.postgresql:Client",
+    "RedisClient": "cluster.systems.redis:Client",
+    "BadReply": "cluster.systems.replies",
+    "decoding": "cluster.systems.replies",
+    "Fail": "cluster.systems.system",
+    "Node": "cluster.systems.system",
+    "Service": "cluster.systems.system",
+    "System": "cluster.systems.system",
+    "LinkFault": "cluster.worlds.world",
+    "World": "cluster.worlds.world",
+    "find_project": "commands.campaign.project.lookup",
+    "Result": "commands.cli.programs",
+    "check": "commands.cli.programs",
+    "explore": "commands.cli.programs",
+    "load": "commands.cli.programs",
+    "replay": "commands.cli.programs",
+    "run": "commands.cli.programs",
+    "search": "commands.cli.programs",
+    "shrink": "commands.cli.programs",
+    "DurableRegisters": "harness.check.durable_registers",
+    "Linearizability": "harness.check.run_checker",
+    "Checker": "harness.checkers.checker",
+    "Run": "harness.checkers.checker",
+    "Verdict": "harness.checkers.checker",
+    "finding": "harness.checkers.evidence",
+    "Bank": "harness.checkers.objects.bank",
+    "CounterSums": "harness.checkers.objects.counter_sums",
+    "FencedLock": "harness.checkers.objects.fenced_lock",
+    "SetFull": "harness.checkers.objects.set_full",
+    "Watch": "harness.checkers.objects.watch",
+    "Traits": "harness.checkers.traits",
+    "HarnessError": "harness.errors",
+    "any_of": "harness.generator",
+    "cycle": "harness.generator",
+    "delay": "harness.generator",
+    "each_thread": "harness.generator",
+    "limit": "harness.generator",
+    "mix": "harness.generator",
+    "phases": "harness.generator",
+    "repeat": "harness.generator",
+    "stagger": "harness.generator",
+    "time_limit": "harness.generator",
+    "until_ok": "harness.generator",
+    "load_history": "harness.history.journal",
+    "Operation": "harness.history.operation",
+    "Nemesis": "harness.runner.client",
+    "Workload": "harness.runner.test",
+    "Package": "nemesis.package",
+    "load_nights": "reports.results.nights",
+    "Answer": "reprise_child",
+    "Promise": "workloads.promise.base",
+    "Call": "workloads.promise.calls",
+    "Action": "workloads.promise.parts",
+    "always": "workloads.promise.parts",
+    "argument_of": "workloads.promise.parts",
+    "eventually": "workloads.promise.parts",
+    "operation": "workloads.promise.parts",
+    "read": "workloads.promise.parts",
+    "result_of": "workloads.promise.parts",
+    "unique": "workloads.promise.parts",
+    "__version__": "harness.version:VERSION",
+}
+"""Name -> its module, with the name that it has there if that is another."""
 
-__all__ = [
-    "Action",
-    "Answer",
-    "BadReply",
-    "Bank",
-    "Call",
-    "Checker",
-    "CounterSums",
-    "DurableRegisters",
-    "Fail",
-    "FencedLock",
-    "HarnessError",
-    "HttpClient",
-    "Linearizability",
-    "LinkFault",
-    "MySQLClient",
-    "Nemesis",
-    "Node",
-    "Operation",
-    "Package",
-    "PostgreSQLClient",
-    "Promise",
-    "RedisClient",
-    "Result",
-    "Run",
-    "Service",
-    "SetFull",
-    "System",
-    "Traits",
-    "Verdict",
-    "Watch",
-    "Workload",
-    "World",
-    "__version__",
-    "always",
-    "any_of",
-    "argument_of",
-    "check",
-    "cycle",
-    "decoding",
-    "delay",
-    "each_thread",
-    "eventually",
-    "explore",
-    "find_project",
-    "finding",
-    "limit",
-    "load",
-    "load_history",
-    "load_nights",
-    "mix",
-    "operation",
-    "phases",
-    "read",
-    "repeat",
-    "replay",
-    "result_of",
-    "run",
-    "search",
-    "shrink",
-    "stagger",
-    "time_limit",
-    "unique",
-    "until_ok",
-]
+# A folder that joins the path later may hold packages of the same names.
+for _package in ("cluster", "commands", "harness", "nemesis", "reports", "workloads"):
+    import_module(_package)
+
+if TYPE_CHECKING:
+    from commands.public_api import *  # noqa: F403 - its `__all__` says what
+else:
+    __all__ = sorted(_PLACES)  # noqa: PLE0605 - type checkers read the branch above
+
+    def __getattr__(name: str) -> object:
+        if name not in _PLACES:
+            raise AttributeError(f"module 'reprise' has no attribute {name!r}")
+        module, _, own_name = _PLACES[name].partition(":")
+        value = globals()[name] = getattr(import_module(module), own_name or name)
+        return value
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *_PLACES})

@@ -127,7 +127,9 @@ def search(
     executor = executor_for(
         jobs,
         workers,
-        preload=[__name__] if scenario.simulated else [__name__, "reprise", *OF_EARLY_CHECKS],
+        preload=[__name__]
+        if scenario.simulated
+        else [__name__, "commands.public_api", *OF_EARLY_CHECKS],
         reuse=scenario.simulated,
         has_deadline=budget_s is not None and runner.store is not None,
     )
