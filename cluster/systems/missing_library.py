@@ -29,5 +29,6 @@ def with_remedy() -> Iterator[None]:
     except ModuleNotFoundError as error:
         library = (error.name or "").partition(".")[0]
         if library and find_spec(library) is None:
-            error.msg = f"{error.msg}; if it is a library, install it: {install_command(library)}"
+            remedy = f"; if it is a library, install it: {install_command(library)}"
+            error.msg = error.msg.removesuffix(remedy) + remedy  # blocks may be nested
         raise

@@ -89,6 +89,8 @@ def test_a_library_that_would_be_fetched_is_not_missing(monkeypatch, is_checkout
     """An installed package names the extra instead."""
     monkeypatch.setattr(parts, "is_installed", lambda _library: False)
     monkeypatch.setattr(parts, "can_fetch", lambda: is_checkout)
+    if not is_checkout:
+        monkeypatch.setattr("sys.prefix", "/elsewhere")
     monkeypatch.delenv("REPRISE_HOSTS", raising=False)
 
     outcomes = run_probes({"ssh": Probe(parts.ssh), "systems": Probe(parts.systems)})
