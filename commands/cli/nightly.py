@@ -44,7 +44,7 @@ from harness.errors import UserMistake
 from harness.history.shown import printable
 from harness.records.accept_file import add_accepted
 from harness.records.night_causes import STATES, KnownCause
-from harness.records.night_folder import NightFolder, nights_of, open_night, read_runs
+from harness.records.night_folder import START_FORMAT, NightFolder, nights_of, open_night, read_runs
 from harness.records.night_memory import (
     RATES,
     RECHECK,
@@ -117,7 +117,7 @@ def command(
         raise UserMistake(f"{plan}: {mistake}") from None
     restore_reproducers(store, loaded.name)
     now = datetime.now(UTC)
-    start_time = now.strftime("%Y%m%dT%H%M%SZ")
+    start_time = now.strftime(START_FORMAT)
     inputs = inputs_of(loaded, store)
     night = open_night(
         store, loaded.name, loaded.text, int(now.timestamp()), start_time, inputs=inputs

@@ -20,6 +20,7 @@ import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import datetime, timedelta
 from itertools import takewhile
 from pathlib import Path
 from typing import BinaryIO
@@ -30,6 +31,9 @@ from harness.errors import UserMistake
 from harness.records.night_progress import Began, Line, Progress, RunLine, fold
 from harness.records.project import COPIES
 from harness.store import link_or_copy, link_tree, write_atomically
+
+START_FORMAT = "%Y%m%dT%H%M%SZ"
+"""Of the name of a night's folder."""
 
 GOES_ON_FOR_S = 20 * 3600
 """A killed nightly run continues if it is started again within this time; after that a new one
@@ -156,6 +160,9 @@ def open_night(
         if is_same and not progress.ended and now_s - progress.began_s < GOES_ON_FOR_S:
             return newest
     path = store.absolute() / "nights" / name / start_time
+    while path.exists():  # a short night has begun in the same second
+        later = datetime.fromisoformat(path.name) + timedelta(seconds=1)
+        path = path.with_name(later.strftime(START_FORMAT))
     path.mkdir(parents=True)
     night = NightFolder(path)
     night.plan.write_text(kept, encoding="utf-8")

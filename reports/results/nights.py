@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from harness.checkers.checker import verdict_word
+from harness.records.night_folder import START_FORMAT
 from harness.store import replacing
 from reports.results.run_data import needs_analysis
 
@@ -63,7 +64,7 @@ def load_nights(store: str | Path = "store", plan: str = "*") -> pd.DataFrame:
             for run in entry["runs"]
         ]
     frame = pd.DataFrame(rows, columns=list(COLUMNS))
-    frame["started"] = pd.to_datetime(frame["started"], format="%Y%m%dT%H%M%SZ", utc=True)
+    frame["started"] = pd.to_datetime(frame["started"], format=START_FORMAT, utc=True)
     return frame.sort_values("started", kind="stable", ignore_index=True)
 
 

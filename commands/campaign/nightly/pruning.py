@@ -14,12 +14,10 @@ from typing import Any
 
 import msgspec
 
-from harness.records.night_folder import NightFolder, nights_of
+from harness.records.night_folder import START_FORMAT, NightFolder, nights_of
 from harness.records.night_memory import observations_of, read_memory, reproducer_folders
 from harness.records.night_sightings import name_in_store
 from harness.store import RunFolder
-
-_START = "%Y%m%dT%H%M%SZ"
 
 
 class Pruned(msgspec.Struct, frozen=True):
@@ -51,7 +49,7 @@ def prune(store: Path, name: str, keep_s: float, now_s: float) -> Pruned:
 
 def _began_s(night: NightFolder) -> float | None:
     try:
-        return datetime.strptime(night.path.name, _START).replace(tzinfo=UTC).timestamp()
+        return datetime.strptime(night.path.name, START_FORMAT).replace(tzinfo=UTC).timestamp()
     except ValueError:
         return None
 

@@ -280,3 +280,10 @@ def test_an_unfinished_shrink_has_no_page(
     with pytest.raises(SystemExit, match=reason):
         nightly_entry.shrink_run(tmp_path, 1.0, tmp_path / "log")
     assert pages == []
+
+
+def test_nights_that_begin_in_one_second_get_a_folder_each(tmp_path):
+    """Their names keep their order."""
+    nights = [open_night(tmp_path, "night", plan, 100, "20260101T000059Z") for plan in "abc"]
+
+    assert [night.path.name[-7:] for night in nights] == ["000059Z", "000100Z", "000101Z"]
