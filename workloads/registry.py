@@ -201,6 +201,8 @@ OPTIONS: dict[str, Any] = {
 def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     """Draw the options that the scenario leaves open."""
     poison, rollback = _ENDINGS[draw.below(len(_ENDINGS))]
+    if "rollback" in options:
+        poison = "rollback"
     is_rollback = options.get("poison", poison) == "rollback"
     return {
         "poison": poison,

@@ -17,6 +17,7 @@ from cluster.reference.storage.wal import WriteAheadLog
 from cluster.trace import Halted, Started
 from cluster.worlds.tape import Tape
 from commands.campaign.run.plan import make_plan
+from commands.campaign.run.requirements import UnsupportedByWorld, check_requirements
 from commands.campaign.run.simulation import simulate_plan
 from commands.campaign.subjects.reference import USUAL
 from commands.cli.run import MAIN_JOB_SEEDS
@@ -107,7 +108,7 @@ def test_every_node_goes_through_what_the_rollback_names(rollback, restarts, res
 
 def test_a_load_without_rows_gets_the_rollback_of_a_new_one():
     """A shrunk run may have no registration left."""
-    options = {"poison": "rollback", "rollback": "after-kill", "put_percent": 100}
+    options = {"rollback": "after-kill", "put_percent": 100}
 
     results = simulated(1, nemesis=["none"], options=options).results
 
@@ -153,3 +154,12 @@ def test_a_log_that_ignores_a_failed_fsync_is_caught():
     journal = type("CarelessJournal", (Journal,), {"log": Careless})
 
     assert "was not fsynced" in first_finding(journal=journal)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_failing_disks_are_refused_where_the_world_has_none(seed):
+    """Also for a seed that would not draw them."""
+    options = {"failing_disks": True}
+
+    with pytest.raises(UnsupportedByWorld, match="with -o disk=mounted"):
+        check_requirements(Scenario(workload="registry", world="local", seed=seed, options=options))

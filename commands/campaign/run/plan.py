@@ -110,7 +110,8 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
     if EPISODES in named:
         about["made_of"] = _made_of(scenario, named, asked)
         named = asked = [EPISODES]
-    usual = (*entry.nemeses, "disk") if given.get("failing_disks") else entry.nemeses
+    further = ["disk"] if given.get("failing_disks") else []
+    usual = (*entry.nemeses, *further)
     names = _swarm(tape.stream("swarm"), named, asked) if named else _enabled(draw, usual)
     spares = _spares(scenario, about.get("made_of") or names)
     all_nodes = (*nodes, *spares)
@@ -142,7 +143,7 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
         node=node,
         parts=node_parts(scenario.bug, scenario.compat if entry.encryption else ""),
         surroundings=_links(draw, options, KEK if entry.encryption else b"", zeros=scenario.zeros),
-        needs=faults.needs.union(*[one.needs for one in random_packages(named, about)]),
+        needs=faults.needs.union(*[one.needs for one in random_packages(named or further, about)]),
         drawn={
             "nemesis": list(names),
             **({"nemesis_interval_s": intervals_s} if intervals_s else {}),

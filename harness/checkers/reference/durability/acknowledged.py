@@ -78,7 +78,8 @@ class Durability:
             Tick(
                 "synced writes survived",
                 "{acked_sync_writes} of {acked_sync_writes}",
-                caveat="the fsyncs of {acked_on_trust} taken on trust, without mounted disks",
+                caveat="the fsyncs of {acked_on_trust} taken on trust from the nodes "
+                "(no mounted disks here)",
             ),
         ),
         is_about_crashes=True,

@@ -80,7 +80,7 @@ class RegistryModel:
             Tick(
                 "replays of an equal epoch changed nothing",
                 "{replayed_noops} of {replayed_noops}, older epochs included",
-                caveat="{noops_on_trust} taken on trust, without a disk's ledger",
+                caveat="{noops_on_trust} taken on trust from the nodes (no mounted disks here)",
             ),
             Tick("rollbacks halted the replica", "{rollbacks_halted} of {rollbacks_halted}"),
         ),
