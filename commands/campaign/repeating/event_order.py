@@ -85,13 +85,16 @@ def scenario_by_events(
     ]
     if leader:
         faults.insert(0, _transfer_to(leader))
+    options = schedule.scenario.options
+    if world != "sim" and any(fault.f == "disk-fault" for fault in faults):
+        options = {**options, "disk": "mounted"}  # a plain folder cannot fail
     return msgspec.structs.replace(
         schedule.scenario,
         world=world,
         faults=faults,
         time_limit_s=round(_pauses_s(steps, faults) + PATIENCE_S, 3),
         options=_options(
-            schedule.scenario.options,
+            options,
             steps,
             links=world == plan.scenario.world == "sim",
             stretch=stretch,
