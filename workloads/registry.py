@@ -312,7 +312,8 @@ def ending(poison: str, halt_strike: str, groups: int, rollback: str = _NEW_ROW)
     def roll_back(registration: dict[str, int] | None) -> Generator:
         drawn = halting({"f": "propose_raw", "value": registration})
         return phases(
-            nemesis([*FAULTS_BEFORE[rollback], {"f": CATCH_UP}]),
+            FAULTS_BEFORE[rollback],
+            nemesis({"f": CATCH_UP}),
             # The poison is sent only once, so a leader must be known to take entries.
             clients(_last_write("write", key_in(0, LAST_WRITE[0], groups))),
             drawn if registration else over_new_row,

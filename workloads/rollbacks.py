@@ -19,17 +19,53 @@ from cluster.reference.encryption.registry_rows import (
     decode_key,
     decode_row,
 )
-from harness.generator import PENDING, SECOND_NS, Answer, Context, Generator, sleep
+from cluster.reference.group_keys import key_in
+from harness.generator import (
+    NOTHING,
+    PENDING,
+    SECOND_NS,
+    Answer,
+    Context,
+    Generator,
+    clients,
+    nemesis,
+    phases,
+    sleep,
+)
 from harness.history.operation import Operation
+from harness.scenario import GROUPS_MAX
 
 _SNAPSHOT: Final = ({"f": "snapshot", "value": {}}, sleep(SECOND_NS // 2))
+_RESTORE: Final = {"f": "reconfigure", "value": {"durability": "snapshot"}}
+_KEY: Final = key_in(0, "filler", GROUPS_MAX)
+"""It is in the group of the registry, however many groups there are."""
+_FILLER: Final = "x" * 8192
+"""A value that fills a segment of the log, so that the next entry begins another."""
+
+
+def _crash_in_new_segment(action: str, fault: str) -> Generator:
+    """Crash all nodes while they begin a segment of their logs, and start them again.
+
+    The `fault` crashes those that have not come so far.
+    """
+    orders = [
+        {"targets": ["follower"], "point": "segment.created", "action": action},
+        {"point": "segment.written", "action": action},
+    ]
+    return phases(
+        clients({"f": "write", "value": [_KEY, _FILLER]}),
+        nemesis([{"f": "arm", "value": order} for order in orders]),
+        clients({"f": "write", "value": [_KEY, 0]}),
+        nemesis([sleep(SECOND_NS // 10), {"f": "disarm"}, {"f": fault}, {"f": "start"}]),
+    )
+
 
 FAULTS_BEFORE: Final = {
-    "at-once": (),
-    "after-kill": ({"f": "kill"}, {"f": "start"}),
-    "after-power-loss": ({"f": "power-loss"}, {"f": "start"}),
-    "after-snapshot": _SNAPSHOT,
-    "after-restore": (*_SNAPSHOT, {"f": "reconfigure", "value": {"durability": "snapshot"}}),
+    "at-once": NOTHING,
+    "after-kill": _crash_in_new_segment("kill", "kill"),
+    "after-power-loss": _crash_in_new_segment("power", "power-loss"),
+    "after-snapshot": nemesis(_SNAPSHOT),
+    "after-restore": nemesis([*_SNAPSHOT, _RESTORE]),
 }
 """Value of the option ``rollback`` -> what happens to all nodes before it.
 

@@ -11,11 +11,12 @@ import pytest
 from cluster.reference.encryption.applier import EncryptionApplier
 from cluster.reference.encryption.errors import LocalEpochRollback
 from cluster.reference.machine.components import Components
-from cluster.reference.node.crash_points import CATALOGUE
+from cluster.reference.node.crash_points import CATALOGUE, SEGMENT_POINTS
 from cluster.reference.node.journal import Journal
 from cluster.reference.storage.wal import WriteAheadLog
 from cluster.trace import Halted, Started
 from cluster.worlds.tape import Tape
+from commands.campaign.repeating.event_order import scenario_by_events
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.requirements import UnsupportedByWorld, check_requirements
 from commands.campaign.run.simulation import simulate_plan
@@ -49,7 +50,7 @@ def test_the_seeds_reach_every_crash_point_and_every_ending():
 
     assert {run.valid for run in runs} == {True}
     hit = {point for run in runs for point in run.facts["crash_points_hit"]}
-    assert hit == {point for point in CATALOGUE if not point.startswith("join.")}
+    assert hit == {point for point in CATALOGUE | SEGMENT_POINTS if not point.startswith("join.")}
     assert {run.plan["poison"] for run in runs} == {*POISONS}
     assert {run.plan["rollback"] for run in runs if run.facts["rollbacks_halted"]} == {*ROLLBACKS}
     assert not any(fact.endswith("on_trust") for run in runs for fact in run.facts)
@@ -163,3 +164,11 @@ def test_failing_disks_are_refused_where_the_world_has_none(seed):
 
     with pytest.raises(UnsupportedByWorld, match="with -o disk=mounted"):
         check_requirements(Scenario(workload="registry", world="local", seed=seed, options=options))
+
+
+def test_a_run_with_failing_disks_gets_mounted_ones_in_a_real_world():
+    """Otherwise ``replay --world local`` would refuse half of the main job's failures."""
+    run = simulated(1, nemesis=["disk"])
+    plan = make_plan(run.scenario, Tape(1))
+
+    assert scenario_by_events(plan, run.history, run.trace, "local").options["disk"] == "mounted"

@@ -115,7 +115,13 @@ VERSION_POINTS: dict[str, str] = {
 }
 """The crash points of stores with versions."""
 
-ALL_POINTS: dict[str, str] = {**CATALOGUE, **KEY_POINTS, **VERSION_POINTS}
+SEGMENT_POINTS: dict[str, str] = {
+    "segment.created": "a new segment of the log has no header yet",
+    "segment.written": "its header is written; neither it nor the name is durable",
+}
+"""The crash points of a new segment. Nodes pass them too seldom for random schedules."""
+
+ALL_POINTS: dict[str, str] = {**CATALOGUE, **KEY_POINTS, **VERSION_POINTS, **SEGMENT_POINTS}
 
 FAILURE_POINTS = frozenset({"reg.get_error", "reg.close_error", "reg.set_error", "reg.row_corrupt"})
 """Points that make the store fail (`action` ``error``) instead of ending the node."""

@@ -194,7 +194,9 @@ class WriteAheadLog:
             number = self.current_segment + 1
         file = self._file = self._disk.open(self._path(number), create=True)
         file.truncate(0)
+        self._probe.reach("segment.created")
         file.write(0, encode_segment_header(number, base))
+        self._probe.reach("segment.written")
         file.fsync()
         self._disk.fsync_dir(self._directory)
         self._probe.claim("D5", self._directory)

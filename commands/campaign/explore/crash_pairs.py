@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import FAILURE_POINTS
+from cluster.reference.node.crash_points import FAILURE_POINTS, SEGMENT_POINTS
 from cluster.reference.raft.messages import Message
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.worlds.reference.simulator.observed_world import ObservedWorld
@@ -81,7 +81,8 @@ class _Counter:
         self._passed: dict[tuple[str, str], int] = {}
 
     def passed(self, node: str, group: int, point: str, disk: SimDisk, config: NodeConfig) -> None:
-        if group or point in FAILURE_POINTS:
+        # A node begins its first segment before any point can be armed.
+        if group or point in FAILURE_POINTS or point in SEGMENT_POINTS:
             return
         nth = self._passed[node, point] = self._passed.get((node, point), 0) + 1
         if nth <= self._occurrences:

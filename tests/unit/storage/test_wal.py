@@ -94,6 +94,7 @@ def test_an_unsynced_append_claims_nothing(striking):
     probe = striking(disk)
     log, _ = open_log(disk, probe)
     probe.claims.clear()
+    probe.reached.clear()
     log.append([(1, b"a")], sync=False)
 
     assert probe.claims == []
