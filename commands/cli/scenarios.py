@@ -23,14 +23,14 @@ _EVERY_GUARANTEE: Final[dict[str, Any]] = {
 }
 
 MAIN_JOB: Final = {
-    "sim": {"options": {"failing_disks": True}},
+    "sim": {"options": {"stress_disks": True}},
     **dict.fromkeys(("local", "docker", "ssh"), _EVERY_GUARANTEE),
 }
 """World -> further defaults of ``reprise run`` without a workload.
 
 On real processes one run must itself show every guarantee: replays without effect, a rollback that
-halts, and synced writes that survive. In simulation many seeds do so together, and some have
-failing disks: a write whose fsync has failed must not be acknowledged.
+halts, and synced writes that survive. In simulation many seeds do so together, with small log
+segments and with failing disks: a write whose fsync has failed must not be acknowledged.
 """
 
 

@@ -160,7 +160,7 @@ def test_a_log_that_ignores_a_failed_fsync_is_caught():
 @pytest.mark.parametrize("seed", range(4))
 def test_failing_disks_are_refused_where_the_world_has_none(seed):
     """Also for a seed that would not draw them."""
-    options = {"failing_disks": True}
+    options = {"stress_disks": True}
 
     with pytest.raises(UnsupportedByWorld, match="with -o disk=mounted"):
         check_requirements(Scenario(workload="registry", world="local", seed=seed, options=options))
@@ -172,3 +172,15 @@ def test_a_run_with_failing_disks_gets_mounted_ones_in_a_real_world():
     plan = make_plan(run.scenario, Tape(1))
 
     assert scenario_by_events(plan, run.history, run.trace, "local").options["disk"] == "mounted"
+
+
+def test_a_log_that_removes_segments_too_early_is_caught():
+    """It keeps only the current one, which is nearly always enough if segments are large."""
+
+    class Hasty(WriteAheadLog):
+        def release(self, before_segment):
+            super().release(self.current_segment)
+
+    journal = type("HastyJournal", (Journal,), {"log": Hasty})
+
+    assert first_finding(journal=journal) != "every seed passed"

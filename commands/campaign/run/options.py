@@ -42,7 +42,7 @@ CLUSTER_OPTIONS: dict[str, Any] = {
     "clock_lease_ms": Milliseconds,
     "version_retention_ms": Count,
     "disk": Literal["plain", "mounted"],
-    "failing_disks": bool,
+    "stress_disks": bool,
     "spares": Annotated[int, msgspec.Meta(ge=0, le=NODES_MAX)],
     "interval_s": Annotated[float, msgspec.Meta(gt=0, le=SECONDS_MAX)],
     "calm_s": Annotated[float, msgspec.Meta(ge=0, le=SECONDS_MAX)],

@@ -73,6 +73,8 @@ WAL_SEGMENT_BYTES = 8 * 1024
 """About eighty entries: small enough that runs create and delete segments and restarts
 read little.
 """
+_SMALL_SEGMENT_BYTES = 512
+"""So few entries that one which no snapshot has yet often lies in an older segment."""
 INTERVALS_S = (0.3, 0.7, 1.5, 3.0)
 """Seconds between the faults of one nemesis; drawn for each where a scenario names several."""
 FREQUENT_S = 0.2
@@ -110,7 +112,7 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
     if EPISODES in named:
         about["made_of"] = _made_of(scenario, named, asked)
         named = asked = [EPISODES]
-    further = ["disk"] if given.get("failing_disks") else []
+    further = ["disk"] if given.get("stress_disks") else []
     usual = (*entry.nemeses, *further)
     names = _swarm(tape.stream("swarm"), named, asked) if named else _enabled(draw, usual)
     spares = _spares(scenario, about.get("made_of") or names)
@@ -289,7 +291,9 @@ def _node_config(
         row_replay_guard="epoch" if scenario.compat == "original" else "index",
         snapshot_threshold=options["snapshot_threshold"],
         log_entries_kept=options["log_entries_kept"],
-        wal_segment_bytes=WAL_SEGMENT_BYTES,
+        wal_segment_bytes=_SMALL_SEGMENT_BYTES
+        if options.get("stress_disks")
+        else WAL_SEGMENT_BYTES,
         inspection=True,
         crash_points=True,
         watched_points=points_to_watch(triggers_of(scenario.faults)),

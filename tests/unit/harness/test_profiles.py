@@ -17,9 +17,8 @@ from harness.checkers.run.named_faults import NamedFaults
 from harness.scenario import PROFILE, Scenario, load_scenario
 from workloads.catalogue import ON_REFERENCE, WORKLOADS
 
-NO_SETTINGS = {EXACT, CLOSING, "operations", "disk", "failing_disks"}
-"""Options that list operations, one that only real nodes have, and one for a nemesis that profiles
-name themselves.
+NO_SETTINGS = {EXACT, CLOSING, "operations", "disk", "stress_disks"}
+"""Options that list operations, one that only real nodes have, and the main job's own mix.
 """
 
 
