@@ -70,6 +70,23 @@ def test_what_lies_elsewhere_is_no_part_of_a_promise():
     assert judged(part(*STORE, ROW, mark("reg.mid_set", 7))).promises == 0
 
 
+def test_an_unfinished_snapshot_is_no_part_of_a_promise_until_it_is_renamed():
+    """It may lie beside the snapshot that is promised."""
+    for name in ("g0/snap/1.fsm.tmp", "g0/snap/1.spool"):
+        unfinished = [
+            *STORE,
+            ("mkdir", "g0/snap", {}),
+            ("fsync_dir", "g0", {}),
+            ("create", name, {"file": 2}),
+            ("write", name, {"file": 2, "length": 4, "data": b"half"}),
+        ]
+        renamed = ("rename", "g0/snap/1.fsm", {"source": name})
+
+        assert judged(part(*unfinished, mark("inst.before_restore", 0))).broken == []
+        [broken] = judged(part(*unfinished, renamed, mark("inst.before_restore", 0))).broken
+        assert "1.fsm: bytes 0..4 not fsynced" in broken["missing"]
+
+
 def test_every_durable_write_is_promised_somewhere():
     """D1 to D9 but for the sidecar's D2, which this system does not have."""
     assert sorted({durable_id for durable_id, _ in PROMISES.values()}) == [

@@ -36,6 +36,9 @@ PROMISES: dict[str, tuple[str, str]] = {
 group.
 """
 
+_UNFINISHED = (".spool", ".tmp")
+"""A node may receive one snapshot while it takes another. Its next start removes these files."""
+
 _SYNCS = frozenset({"fsync", "fsync_dir"})
 
 
@@ -93,7 +96,7 @@ class LedgerChecker:
         durable_id, part = PROMISES[mark.path]
         group, _, index = mark.source.partition("/")
         place = f"{group}/{part}"
-        missing = image.unsynced(place)
+        missing = image.unsynced(place, _UNFINISHED)
         self.promises += 1
         if not missing:
             if part == "store" and place in last_sync:

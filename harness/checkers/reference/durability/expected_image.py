@@ -122,9 +122,9 @@ class LedgerImage:
                 found[f"{path}/"] = (0, 0)
         return found
 
-    def unsynced(self, path: str) -> list[str]:
+    def unsynced(self, path: str, ignored: tuple[str, ...] = ()) -> list[str]:
         """Return one line for everything at or below `path` that a power loss would remove now,
-        sorted.
+        sorted. Names with a suffix in `ignored` are left out.
         """
         lines: list[str] = []
         directory = self._root
@@ -142,9 +142,9 @@ class LedgerImage:
                 lines += [
                     _unsynced_name(where, name)
                     for name, entry in node.now.items()
-                    if node.durable.get(name) is not entry
+                    if node.durable.get(name) is not entry and not name.endswith(ignored)
                 ]
-            elif unsynced := [*node.dropped, *node.waiting]:
+            elif not where.endswith(ignored) and (unsynced := [*node.dropped, *node.waiting]):
                 first = min(piece[0] for piece in unsynced)
                 end = max(piece[1] for piece in unsynced)
                 lines.append(f"{where}: bytes {first}..{end} not fsynced")
