@@ -18,7 +18,6 @@ place of the identity.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import partial
 from typing import Annotated, Any, Final, Literal
 
 import msgspec
@@ -303,28 +302,25 @@ def ending(poison: str, halt_strike: str, groups: int, rollback: str = _NEW_ROW)
     """Return the end of the run: the poison entry, with what comes before and after it."""
     if poison == "none":
         return NOTHING
-    halting = partial(_halting, halt_strike, groups)
-    new_row = _registration("register", POISONED_DEK, COLLIDING[0], POISONED_EPOCH)
-    over_new_row = halting(new_row, _poison(poison))
     if poison != "rollback" or rollback == _NEW_ROW:
-        return over_new_row
+        return _halting(_poison(poison), halt_strike, groups)
 
     def roll_back(registration: dict[str, int] | None) -> Generator:
-        drawn = halting({"f": "propose_raw", "value": registration})
+        entry = {"f": "propose_raw", "value": registration} if registration else _poison(poison)
         return phases(
             FAULTS_BEFORE[rollback],
             nemesis({"f": CATCH_UP}),
             # The poison is sent only once, so a leader must be known to take entries.
             clients(_last_write("write", key_in(0, LAST_WRITE[0], groups))),
-            drawn if registration else over_new_row,
+            _halting(entry, halt_strike, groups),
         )
 
     return WithRollback(clients(once({"f": "read-rows"})), roll_back)
 
 
-def _halting(halt_strike: str, groups: int, *operations: dict[str, Any]) -> Generator:
-    """Return `operations`, of which the last halts the replicas, two restarts of all nodes, and a
-    write to each of the other groups.
+def _halting(poison: dict[str, Any], halt_strike: str, groups: int) -> Generator:
+    """Return a new row, the `poison`, two restarts of all nodes, and a write to each of the other
+    groups. The restarts replay the new row, so even a short run has a replay.
     """
     arm = None
     if halt_strike != "none":
@@ -333,7 +329,8 @@ def _halting(halt_strike: str, groups: int, *operations: dict[str, Any]) -> Gene
     restart = [sleep(2 * SECOND_NS), {"f": "start"}]
     return phases(
         nemesis(arm),
-        *[clients(once(operation)) for operation in operations],
+        clients(once(_registration("register", POISONED_DEK, COLLIDING[0], POISONED_EPOCH))),
+        clients(once(poison)),
         nemesis([*restart, *restart, sleep(SECOND_NS)]),
         *[
             clients(_last_write("write-beside", key_in(group, "beside", groups)))
