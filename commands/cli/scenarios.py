@@ -24,7 +24,8 @@ _EVERY_GUARANTEE: Final[dict[str, Any]] = {
 
 MAIN_JOB: Final = {
     "sim": {"options": {"stress_disks": True}},
-    **dict.fromkeys(("local", "docker", "ssh"), _EVERY_GUARANTEE),
+    "local": {**_EVERY_GUARANTEE, "time_limit_s": 8.0},  # part of everybody's first command
+    **dict.fromkeys(("docker", "ssh"), _EVERY_GUARANTEE),
 }
 """World -> further defaults of ``reprise run`` without a workload.
 
