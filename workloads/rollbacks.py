@@ -35,8 +35,9 @@ from harness.generator import (
 from harness.history.operation import Operation
 from harness.scenario import GROUPS_MAX
 
+_ALL: Final = {"targets": ["all"]}
 _SNAPSHOT: Final = ({"f": "snapshot", "value": {}}, sleep(SECOND_NS // 2))
-_RESTORE: Final = {"f": "reconfigure", "value": {"durability": "snapshot"}}
+_RESTORE: Final = {"f": "reconfigure", "value": {**_ALL, "durability": "snapshot"}}
 _KEY: Final = key_in(0, "filler", GROUPS_MAX)
 """It is in the group of the registry, however many groups there are."""
 _FILLER: Final = "x" * 8192
@@ -50,13 +51,15 @@ def _crash_in_new_segment(action: str, fault: str) -> Generator:
     """
     orders = [
         {"targets": ["follower"], "point": "segment.created", "action": action},
-        {"point": "segment.written", "action": action},
+        {**_ALL, "point": "segment.written", "action": action},
     ]
     return phases(
         clients({"f": "write", "value": [_KEY, _FILLER]}),
         nemesis([{"f": "arm", "value": order} for order in orders]),
         clients({"f": "write", "value": [_KEY, 0]}),
-        nemesis([sleep(SECOND_NS // 10), {"f": "disarm"}, {"f": fault}, {"f": "start"}]),
+        nemesis(
+            [sleep(SECOND_NS // 10), {"f": "disarm"}, {"f": fault, "value": _ALL}, {"f": "start"}]
+        ),
     )
 
 
