@@ -29,8 +29,8 @@ from commands.campaign.cross_world.replay import (
     failure_for_world,
     reproduce_failure,
 )
-from commands.campaign.search.bug_score import scenario_of, search_bug
-from commands.campaign.shrink.exact import CannotShrink, shrink
+from commands.campaign.reference.shrink.exact import CannotShrink, shrink
+from commands.campaign.search.reference.bug_score import scenario_of, search_bug
 from commands.campaign.subjects.single_run import run_seed
 from commands.cli.options import known
 from harness.errors import RunFailed, RunStuck, UserMistake

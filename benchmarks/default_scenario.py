@@ -23,7 +23,7 @@ from typing import Any
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from cluster.reference.node.crash_points import CATALOGUE
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.records.coverage import Cell, cells_of
 from harness.scenario import Scenario
 

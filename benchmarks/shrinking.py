@@ -32,9 +32,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 import msgspec
 
 from cluster.reference.bugs.catalogue import CATALOGUE, get
-from commands.campaign.run.simulation import simulate
-from commands.campaign.search.bug_score import scenario_of, search_bug
-from commands.campaign.shrink.exact import REPLAYS, CannotShrink, shrink
+from commands.campaign.reference.shrink.exact import REPLAYS, CannotShrink, shrink
+from commands.campaign.reference.simulation import simulate
+from commands.campaign.search.reference.bug_score import scenario_of, search_bug
 from commands.campaign.subjects.single_run import run_seed
 from commands.cli.options import known
 from harness.records.failure_cause import Cause

@@ -50,9 +50,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from cluster.trace import Applied
 from cluster.worlds.tape import Stream, Tape
+from commands.campaign.reference.plan import Plan, make_plan
+from commands.campaign.reference.simulation import simulate, simulate_plan
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.plan import Plan, make_plan
-from commands.campaign.run.simulation import simulate, simulate_plan
 from harness.generator import PENDING, SECOND_NS, Answer, Context, Generator, sleep
 from harness.history.operation import Operation
 from harness.runner.test import arrange, exact_faults

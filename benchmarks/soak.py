@@ -41,10 +41,10 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests" / "suppo
 from soak_machine import left, machine
 from soak_plans import PARTS, Case
 
+from commands.campaign.reference.real_nodes import execute
+from commands.campaign.reference.requirements import check_requirements
+from commands.campaign.reference.simulation import simulate
 from commands.campaign.run.outcome import Finished, store_run
-from commands.campaign.run.real_nodes import execute
-from commands.campaign.run.requirements import check_requirements
-from commands.campaign.run.simulation import simulate
 from commands.campaign.subjects.single_run import prepare
 from commands.cli.timestamps import start_time_now
 from harness.scenario import Scenario

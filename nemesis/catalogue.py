@@ -10,10 +10,8 @@ from typing import Any
 import msgspec
 
 from harness.scenario import FaultEntry
-from nemesis.catch_up import CatchUpNemesis
 from nemesis.clients import ClientsNemesis, clients
 from nemesis.clock import ClockNemesis, clock
-from nemesis.crash_replay import CrashReplayNemesis, crash_replay
 from nemesis.disk import DiskNemesis, disk, short_reads
 from nemesis.disk_crash import DiskCrashNemesis, disk_crash
 from nemesis.episodes.reference_schedule import any_episodes
@@ -24,13 +22,15 @@ from nemesis.exact import ExactNemesis
 from nemesis.fault_arguments import check_arguments
 from nemesis.files import FilesNemesis
 from nemesis.limits import LimitsNemesis
-from nemesis.membership import MembershipNemesis, membership
 from nemesis.package import ListedNemesis, Package
 from nemesis.packet import PacketNemesis, packet
 from nemesis.partition import PartitionNemesis, partition
 from nemesis.process import ProcessNemesis, kill, pause, power, reconfigure, restart_loop
 from nemesis.realtime import RealtimeNemesis, realtime
-from nemesis.snapshot import SnapshotNemesis, snapshot
+from nemesis.reference.catch_up import CatchUpNemesis
+from nemesis.reference.crash_replay import CrashReplayNemesis, crash_replay
+from nemesis.reference.membership import MembershipNemesis, membership
+from nemesis.reference.snapshot import SnapshotNemesis, snapshot
 from nemesis.timed import TimedNemesis, timed
 from nemesis.upgrade import UpgradeNemesis, downgrade, upgrade
 

@@ -28,7 +28,6 @@ from harness.verdict import STIMULI
 from reports.accounts import group_phrase, runs_phrase
 from reports.clocks import clock_series
 from reports.columns import columns, rows
-from reports.expected_halts import PlannedHalt, planned_halts
 from reports.facts import single_facts, tables
 from reports.fault_spans import KINDS, collect_fault_spans
 from reports.findings import Card, Context, cards
@@ -36,6 +35,7 @@ from reports.guarantees import FAULT_NAMES, faults_phrase, guarantees, of_all_se
 from reports.merged_logs import logged_lines, merged_logs, with_time_of_line
 from reports.node_log import NodeLog
 from reports.rates import rate_series
+from reports.reference.expected_halts import PlannedHalt, planned_halts
 from reports.replica_lanes import lanes
 from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
 from reports.services import limit_phrases, services_phrase

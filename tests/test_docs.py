@@ -11,8 +11,8 @@ import click
 import page_commands
 import pytest
 
+from commands.campaign.reference.world_abilities import CAPABILITIES, named_nemeses
 from commands.campaign.run.shared_plan import node_names
-from commands.campaign.run.world_abilities import CAPABILITIES, named_nemeses
 from commands.campaign.systems.faults import check_faults
 from commands.cli.error_handling import COMMANDS
 from harness.scenario import REFERENCE, Scenario

@@ -487,7 +487,7 @@ def test_locks_name_the_same_versions() -> None:
 KNOW_THE_KIND = [
     "commands/campaign/project/systems.py",  # the name is taken, and has no class
     # refuses to simulate a system as if it were the reference cluster
-    "commands/campaign/run/plan.py",
+    "commands/campaign/reference/plan.py",
     "commands/campaign/subjects/catalogue.py",  # chooses the implementation
     "harness/scenario.py",  # the default
 ]

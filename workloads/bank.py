@@ -20,9 +20,9 @@ from harness.generator import Generator, RandomSource, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.kv_checkers import logged_transaction, shared_checkers
-from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from workloads.reference.kv_checkers import logged_transaction, shared_checkers
+from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 OPENING = 10
 """Initial balance of an account."""

@@ -19,8 +19,8 @@ from harness.checkers.reference.durability.acknowledged import logged_register
 from harness.generator import RandomSource, each_thread
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.kv_checkers import shared_checkers
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from workloads.reference.kv_checkers import shared_checkers
 from workloads.register import RegisterClient
 
 VALUES = 3

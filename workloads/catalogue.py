@@ -16,18 +16,15 @@ from workloads import (
     cas_register,
     counter,
     jobs,
-    lifecycle,
     lock,
     long_fork,
-    mvcc,
     queue,
     register,
-    registry,
-    session,
     watch,
     write_read,
 )
 from workloads import set as growing_set
+from workloads.reference import lifecycle, mvcc, registry, session
 
 
 class WorkloadEntry(msgspec.Struct, frozen=True):

@@ -19,9 +19,9 @@ from harness.generator import RandomSource, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.kv_checkers import logged_transaction, shared_checkers
-from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from workloads.reference.kv_checkers import logged_transaction, shared_checkers
+from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 KEY = "counter"
 """The key of the counter."""

@@ -19,8 +19,8 @@ from cluster.worlds.tape import Stream
 from harness.checkers.objects.long_fork import LongFork
 from harness.generator import Generatorish, RandomSource, each_thread, limit, phases
 from harness.runner.test import Workload
-from workloads.kv_checkers import shared_checkers
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from workloads.reference.kv_checkers import shared_checkers
 from workloads.transactions import TransactionClient, logged
 
 GROUPS_READ = 2

@@ -20,8 +20,8 @@ from harness.generator import PENDING, Answer, Context, Generator, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.kv_checkers import shared_checkers
-from workloads.kv_client import KeyValueClient, KeyValueConnection
+from workloads.reference.kv_checkers import shared_checkers
+from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 
 class RegisterClient(KeyValueClient):

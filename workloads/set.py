@@ -22,9 +22,9 @@ from harness.generator import RandomSource, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.kv_checkers import shared_checkers
-from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from workloads.reference.kv_checkers import shared_checkers
+from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 KEY = "set"
 """The key of the set, a list; the part of another group is `KEY.1` or the like."""

@@ -17,9 +17,9 @@ from cluster.reference.group_keys import key_in
 from cluster.reference.machine.kv_requests import MICRO_OPERATIONS_MAX
 from harness.generator import Generator, Generatorish, RandomSource, each_thread, limit
 from harness.history.operation import Operation
-from workloads.kv_checkers import logged_transaction
-from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import NextOperation, NumbersUsed
+from workloads.reference.kv_checkers import logged_transaction
+from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 
 def _requested(operations: list[list[Any]], groups: int) -> list[list[Any]]:

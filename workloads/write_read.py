@@ -16,8 +16,8 @@ import msgspec
 from cluster.worlds.tape import Stream
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.kv_checkers import shared_checkers
 from workloads.operation_mix import Mix, NumbersUsed
+from workloads.reference.kv_checkers import shared_checkers
 from workloads.transactions import TransactionClient, last_reads, logged, unique_writes
 
 OPTIONS: dict[str, Any] = {

@@ -51,6 +51,8 @@ COMMANDS: Final[dict[str, str]] = {
 }
 """Command -> summary. The module `commands.cli.<name>` defines it as `command`."""
 
+_OF_REFERENCE_CLUSTER: Final = frozenset({"bugs", "image", "inspect", "keys", "repair"})
+"""The commands whose modules are in `commands.cli.reference` instead."""
 
 _DISK_FULL: Final = frozenset({errno.EDQUOT, errno.ENOSPC})
 _NOT_PERMITTED: Final = frozenset({errno.EACCES, errno.EROFS})
@@ -65,7 +67,8 @@ class _Commands(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command:
         if cmd_name not in COMMANDS:
             raise unknown_name("command", cmd_name, COMMANDS)
-        command: click.Command = importlib.import_module(f"commands.cli.{cmd_name}").command
+        package = "commands.cli.reference" if cmd_name in _OF_REFERENCE_CLUSTER else "commands.cli"
+        command: click.Command = importlib.import_module(f"{package}.{cmd_name}").command
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

@@ -40,8 +40,8 @@ from harness.store import Store, open_run
 from reports.wording import counted
 
 if TYPE_CHECKING:
-    from commands.campaign.explore.crash_pairs import Schedules
-    from commands.campaign.explore.disk_images import ImageCoverage
+    from commands.campaign.reference.explore.crash_pairs import Schedules
+    from commands.campaign.reference.explore.disk_images import ImageCoverage
 
 
 PHASES: Final = ("start", "load", "cluster", "rejoin")
@@ -228,7 +228,7 @@ def images(*, bound: int, passes: int, **values: Any) -> int:
     Run one seed of WORKLOAD (default: registry), and start a node from every disk state that a
     power loss at a crash point could leave.
     """
-    from commands.campaign.explore.disk_images import explore_images
+    from commands.campaign.reference.explore.disk_images import explore_images
 
     request, scenario = _scenario_from(values)
     with progress("starting nodes", 0, quiet=request.quiet) as bar:
@@ -287,7 +287,7 @@ def crashes(
     short run of WORKLOAD (default: registry). Stop at the first schedule that is not valid, and
     keep its run.
     """
-    from commands.campaign.explore.crash_pairs import explore_crashes
+    from commands.campaign.reference.explore.crash_pairs import explore_crashes
     from commands.campaign.subjects.single_run import run_seed
     from reports.loading import write_report
 

@@ -37,7 +37,7 @@ def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None
 def seek_mounted_disks(scenarios: Sequence[Scenario]) -> None:
     """Start this command again in a user namespace, if only there the main job can mount disks."""
     from cluster.worlds.hosts.namespaces.unprivileged import mounts_only_in_namespace
-    from commands.campaign.run.guarantees import prefers_mounted_disks
+    from commands.campaign.reference.guarantees import prefers_mounted_disks
 
     # From a user namespace, neither containers nor other hosts can be reached.
     stays_here = {scenario.world for scenario in scenarios} <= {"sim", "local"}

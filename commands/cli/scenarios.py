@@ -7,9 +7,9 @@ from typing import Any, Final
 
 import msgspec
 
-from commands.campaign.run.guarantees import EARNING, GUARANTEES
+from commands.campaign.reference.guarantees import EARNING, GUARANTEES
 from commands.campaign.run.refusals import offering_another_world
-from commands.campaign.subjects.reference import USUAL
+from commands.campaign.subjects.reference.subject import USUAL
 from commands.cli.accepting import with_accepted
 from commands.cli.options import Request
 from harness.errors import UserMistake

@@ -9,7 +9,7 @@ from world_lab import NODES as MEMBERS
 from world_lab import SECOND, checks, get, kinds, leader, put, until
 
 from cluster.requests import Request
-from workloads.leader_client import LeaderConnection
+from workloads.reference.leader_client import LeaderConnection
 
 SPARE = "n4"
 NODES = (*MEMBERS, SPARE)

@@ -30,7 +30,7 @@ from cluster.requests import Reply, Request
 from cluster.trace import Fault, RoleChanged
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.world import FileDamage
-from commands.campaign.run.world_abilities import CAPABILITIES
+from commands.campaign.reference.world_abilities import CAPABILITIES
 
 HOUR = 3600 * SECOND
 

@@ -18,7 +18,7 @@ import msgspec
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.history.journal import Journal
 from harness.scenario import Scenario
 

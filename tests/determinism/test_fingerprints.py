@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.scenario import Scenario
 
 PROGRAM = Path(__file__).with_name("fingerprints.py")

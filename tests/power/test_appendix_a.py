@@ -22,7 +22,7 @@ from appendix_a import (
 
 from cluster.reference.encryption.registry_rows import decode_row
 from cluster.trace import Applied, Halted, Stopped
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 
 
 def run(scenario, seed):

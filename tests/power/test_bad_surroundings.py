@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.scenario import Scenario
 
 

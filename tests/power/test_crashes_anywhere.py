@@ -18,8 +18,8 @@ from crashing_disk import CrashingDisk
 from cluster.worlds.reference.simulator import world as sim
 from cluster.worlds.tape import Tape
 from cluster.worlds.world import World
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate_plan
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate_plan
 from harness.history.operation import Operation
 from harness.runner.client import Nemesis
 from harness.scenario import At, FaultEntry, Scenario

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.reference.bugs.catalogue import get
-from commands.campaign.search.bug_score import scenario_of
+from commands.campaign.search.reference.bug_score import scenario_of
 from commands.campaign.subjects.single_run import run_seed
 from harness.store import Store
 

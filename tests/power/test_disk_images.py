@@ -11,8 +11,8 @@ import msgspec
 import pytest
 
 from cluster.reference.bugs.catalogue import CATALOGUE
-from commands.campaign.explore import disk_images
-from commands.campaign.explore.disk_images import ImageCoverage, explore_images
+from commands.campaign.reference.explore import disk_images
+from commands.campaign.reference.explore.disk_images import ImageCoverage, explore_images
 from harness.checkers.reference.durability.disk_images import ImageChecker
 from harness.scenario import Scenario
 

@@ -9,7 +9,7 @@ import json
 import pytest
 
 import reprise
-from commands.campaign.run.guarantees import standing_alone
+from commands.campaign.reference.guarantees import standing_alone
 from commands.cli import main
 from harness.scenario import Scenario
 

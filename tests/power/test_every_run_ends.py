@@ -16,8 +16,8 @@ from cluster.reference.node.replica import Replica
 from cluster.worlds.reference.simulator.kernel import Kernel
 from cluster.worlds.reference.simulator.livelock import Livelock, LivelockGuard
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate, simulate_plan
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate, simulate_plan
 from harness.scenario import Scenario
 
 

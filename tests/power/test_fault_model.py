@@ -14,7 +14,7 @@ import pytest
 from appendix_a import FAULT_MODEL, fault_model
 
 from cluster.trace import Started, Stopped
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 
 
 def check(name: str, seed: int) -> None:

@@ -10,10 +10,10 @@ from cluster.reference.machine.components import Components
 from cluster.reference.node.replica import Replica
 from cluster.reference.raft.errors import NotNow
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate, simulate_plan
-from commands.campaign.search.bug_score import scenario_of
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate, simulate_plan
 from commands.campaign.search.planner import MIXED, fresh_attempt
+from commands.campaign.search.reference.bug_score import scenario_of
 from commands.cli.scenarios import USUAL
 from harness.scenario import Scenario
 

@@ -9,8 +9,8 @@ from plaintext import KEYS, files_of, late_values, readable
 from cluster.reference.encryption.node_keys import NodeKeys
 from cluster.worlds.reference.simulator.world import SimWorld
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate, simulate_plan
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate, simulate_plan
 from commands.campaign.run.storing import store_finished
 from harness.scenario import At, FaultEntry, Scenario
 from harness.store import Store

@@ -16,15 +16,15 @@ from cluster.reference.node.journal import Journal
 from cluster.reference.storage.wal import WriteAheadLog
 from cluster.trace import Halted, Started
 from cluster.worlds.tape import Tape
-from commands.campaign.repeating.event_order import scenario_by_events
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.requirements import UnsupportedByWorld, check_requirements
-from commands.campaign.run.simulation import simulate_plan
-from commands.campaign.subjects.reference import USUAL
+from commands.campaign.reference.event_order import scenario_by_events
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.requirements import UnsupportedByWorld, check_requirements
+from commands.campaign.reference.simulation import simulate_plan
+from commands.campaign.subjects.reference.subject import USUAL
 from commands.cli.run import MAIN_JOB_SEEDS
 from commands.cli.scenarios import MAIN_JOB
 from harness.scenario import Scenario
-from workloads.registry import POISONS, ROLLBACKS
+from workloads.reference.registry import POISONS, ROLLBACKS
 
 pytestmark = pytest.mark.slow
 

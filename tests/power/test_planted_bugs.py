@@ -15,8 +15,8 @@ import pytest
 from cluster.reference.bugs.catalogue import CATALOGUE
 from cluster.trace import Applied, FalseClaim
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate
 from harness.scenario import Scenario
 
 SEEDS = range(20)

@@ -13,9 +13,9 @@ import pytest
 
 from cluster.reference.bugs.catalogue import CATALOGUE, PENDING
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate
-from commands.campaign.search.bug_score import _search, scenario_of, score, search_bug
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate
+from commands.campaign.search.reference.bug_score import _search, scenario_of, score, search_bug
 from commands.cli.options import known
 from harness.checkers.reference.raft.invariants import RaftInvariants
 from harness.scenario import Scenario, check_names, check_values

@@ -11,7 +11,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.reference.bugs.catalogue import CATALOGUE
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.scenario import Scenario
 
 SEEDS = 20

@@ -12,7 +12,7 @@ from cluster.requests import Request
 from cluster.worlds.reference.simulator.world import SimOptions, SimWorld
 from cluster.worlds.tape import Tape
 from nemesis.targets import leader_of
-from workloads.leader_client import LeaderConnection
+from workloads.reference.leader_client import LeaderConnection
 
 MS = 1_000_000
 NODES = ("n1", "n2", "n3")

@@ -21,9 +21,9 @@ import msgspec
 import pytest
 
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate
-from commands.campaign.shrink.exact import shrink
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.shrink.exact import shrink
+from commands.campaign.reference.simulation import simulate
 from commands.campaign.shrink.recorded_schedule import scenario_of, schedule_of
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.campaign.subjects.single_run import run_seed

@@ -12,8 +12,8 @@ import pytest
 from cluster.reference.machine.components import Components
 from cluster.reference.raft.core import Raft
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate_plan
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate_plan
 from harness.scenario import Scenario
 
 

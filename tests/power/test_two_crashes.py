@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from commands.campaign.explore.crash_pairs import explore_crashes
+from commands.campaign.reference.explore.crash_pairs import explore_crashes
 from harness.scenario import Scenario
 
 

@@ -9,8 +9,8 @@ import pytest
 from cluster.reference.bugs.catalogue import get
 from cluster.reference.machine.entries import OPCODE_KV, opcode_of
 from cluster.trace import Halted
-from commands.campaign.run.simulation import simulate
-from commands.campaign.search.bug_score import scenario_of
+from commands.campaign.reference.simulation import simulate
+from commands.campaign.search.reference.bug_score import scenario_of
 from harness.checkers.reference.raft.committed_log import committed_logs
 from harness.scenario import Scenario
 

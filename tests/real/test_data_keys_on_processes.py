@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 from plaintext import KEYS, files_of, late_values, readable
 
-from commands.campaign.run.real_nodes import execute
+from commands.campaign.reference.real_nodes import execute
 from commands.campaign.run.storing import store_finished
-from commands.cli.keys import command
+from commands.cli.reference.keys import command
 from harness.scenario import Scenario
 from harness.store import Store
 from reports.loading import write_report

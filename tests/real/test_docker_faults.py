@@ -18,9 +18,9 @@ from cluster.requests import Request
 from cluster.trace import Fault
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.world import FileDamage, Limits, LinkFault
-from commands.campaign.run.world_abilities import CAPABILITIES
+from commands.campaign.reference.world_abilities import CAPABILITIES
 from harness.scenario import Scenario
-from workloads.leader_client import LeaderConnection
+from workloads.reference.leader_client import LeaderConnection
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -16,10 +16,10 @@ from cluster.reference.node.repair import EPOCHS_LEFT_OUT
 from cluster.reference.node.start_node import parse_addresses
 from cluster.reference.query_cli import query_leader
 from cluster.requests import Request
-from commands.cli.keys import command as keys_command
-from commands.cli.repair import command
+from commands.cli.reference.keys import command as keys_command
+from commands.cli.reference.repair import command
+from harness.checkers.reference.run_keys import KEK
 from harness.errors import UserMistake
-from harness.run_keys import KEK
 
 ROOT = Path(__file__).parents[2]
 

@@ -24,7 +24,7 @@ import cluster
 from cluster.trace import Fault, Stopped
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.world import DiskFault, Limits, LinkFault
-from commands.campaign.run.world_abilities import CAPABILITIES
+from commands.campaign.reference.world_abilities import CAPABILITIES
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

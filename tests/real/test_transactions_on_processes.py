@@ -5,7 +5,7 @@ in simulation.
 import pytest
 
 from cluster.trace import RoleChanged
-from commands.campaign.run.real_nodes import execute
+from commands.campaign.reference.real_nodes import execute
 from harness.scenario import Scenario
 from harness.store import Store
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.run.real_nodes import execute
+from commands.campaign.reference.real_nodes import execute
 from harness.scenario import Scenario
 from harness.store import Store
 

@@ -16,7 +16,7 @@ import pytest
 
 from cluster.reference.encryption.errors import KeyServiceFailed
 from cluster.reference.node.key_file import key_source
-from commands.cli.keys import command
+from commands.cli.reference.keys import command
 from harness.errors import UserMistake
 
 ROOT = Path(__file__).parents[2]

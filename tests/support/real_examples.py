@@ -7,7 +7,7 @@ import msgspec
 from appendix_a import equal_epoch_replay, example
 from frame_rows import assert_operations
 
-from commands.campaign.run.real_nodes import execute
+from commands.campaign.reference.real_nodes import execute
 from harness.store import Store
 
 TIME_LIMIT_S = 90.0

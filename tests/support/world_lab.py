@@ -24,7 +24,7 @@ from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 from cluster.worlds.reference.simulator.world import SimOptions, SimWorld
 from cluster.worlds.tape import Tape
 from nemesis.targets import leader_of
-from workloads.leader_client import LeaderConnection
+from workloads.reference.leader_client import LeaderConnection
 
 MS = 1_000_000
 SECOND = 1_000 * MS

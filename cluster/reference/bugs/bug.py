@@ -8,8 +8,8 @@ from typing import Any
 
 import msgspec
 
+from cluster.old_fields import OldFields
 from cluster.reference.machine.components import Components
-from cluster.reference.old_fields import OldFields
 
 
 class BugScenario(msgspec.Struct, frozen=True, kw_only=True):

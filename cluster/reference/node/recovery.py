@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.old_fields import OldFields
 from cluster.reference.encryption.errors import KekNotConfigured
 from cluster.reference.encryption.key_state import KEYS_ROW
 from cluster.reference.machine.components import Components
@@ -26,7 +27,6 @@ from cluster.reference.node.peers import Peers, check_peers, save_peers
 from cluster.reference.node.skipped_entries import read_skipped
 from cluster.reference.node.snapshot_source import StoredSnapshots
 from cluster.reference.node.trace_events import reconfigured
-from cluster.reference.old_fields import OldFields
 from cluster.reference.raft.config import RaftConfig, Restored
 from cluster.reference.raft.core import Raft
 from cluster.reference.raft.messages import SnapshotMeta

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.reference.old_fields import OldFields
+from cluster.old_fields import OldFields
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.cross_world.similarity import main_events, similarity_of
 from commands.campaign.project.copies import ProgramCopy, choose_copy

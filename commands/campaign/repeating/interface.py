@@ -10,7 +10,7 @@ import msgspec
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.project.copies import ProgramCopy
-from commands.campaign.shrink.exact import describe_shrunk
+from commands.campaign.reference.shrink.exact import describe_shrunk
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from harness.errors import UserMistake
 from harness.run_result import RunResult

@@ -35,10 +35,10 @@ from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 from cluster.worlds.reference.processes.world import ProcessWorld
 from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 from cluster.worlds.system.hosts import SystemHosts
+from commands.campaign.reference.guarantees import prefers_mounted_disks
+from commands.campaign.reference.plan import Plan
 from commands.campaign.run.cleanup import clean_up_killed_runs
-from commands.campaign.run.guarantees import prefers_mounted_disks
 from commands.campaign.run.images import files_of, image_sources
-from commands.campaign.run.plan import Plan
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.world_errors import world_errors
 from harness.errors import UserMistake

@@ -12,9 +12,9 @@ from cluster.command_name import CALLED
 from cluster.worlds.tape import Tape
 from commands.campaign.project.copies import ProgramCopy, listed
 from commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
+from commands.campaign.reference.plan import Plan, make_plan
+from commands.campaign.reference.simulation import simulate
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.plan import Plan, make_plan
-from commands.campaign.run.simulation import simulate
 from harness.checkers.checker import verdict_word
 from harness.errors import UserMistake
 from harness.records.failure_cause import (

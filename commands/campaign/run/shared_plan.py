@@ -33,10 +33,10 @@ from nemesis.disk_crash import REJOIN
 from nemesis.episodes.schedule import EPISODES
 from nemesis.episodes.steps import EPISODE
 from nemesis.exact import ExactNemesis
-from nemesis.last_write import LastWriteNemesis
-from nemesis.membership import MembershipNemesis
 from nemesis.package import Composed, Package, compose
 from nemesis.process import ProcessNemesis
+from nemesis.reference.last_write import LastWriteNemesis
+from nemesis.reference.membership import MembershipNemesis
 from nemesis.trigger_validation import check_trigger
 
 WARM_UP_NS = SECOND_NS // 2

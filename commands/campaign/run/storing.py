@@ -9,7 +9,7 @@ import msgspec
 
 from cluster.command_name import REPRISE
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.run.differing_rows import with_differing_rows
+from commands.campaign.reference.differing_rows import with_differing_rows
 from commands.campaign.run.outcome import Finished, store_run
 from harness.run_result import Summary
 from harness.scenario import Scenario

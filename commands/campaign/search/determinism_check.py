@@ -19,9 +19,9 @@ import msgspec
 
 from cluster.trace import Event
 from cluster.worlds.tape import Stream, Tape
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate_plan
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate_plan
 from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.subjects.catalogue import subject_of
 from harness.errors import RunFailed

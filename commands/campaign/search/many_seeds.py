@@ -14,9 +14,9 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.old_fields import OldFields
+from cluster.old_fields import OldFields
+from commands.campaign.reference.guarantees import needed_guarantees
 from commands.campaign.run.executor import Workers, executor_for
-from commands.campaign.run.guarantees import needed_guarantees
 from commands.campaign.run.interrupts import deferring_interrupts
 from commands.campaign.run.places import Say, ignore
 from commands.campaign.search.accounts import accepted_in, causes_in

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from commands.campaign.run.guarantees import GUARANTEES
+from commands.campaign.reference.guarantees import GUARANTEES
 from commands.campaign.run.places import Say
 from commands.campaign.search.accounts import group_of, is_stuck
 from commands.campaign.search.attempt import Attempt

@@ -9,7 +9,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from cluster.reference.old_fields import OldFields
+from cluster.old_fields import OldFields
 from commands.campaign.search.attempt import Attempt, How
 from commands.campaign.search.joint_workloads import is_excused
 from harness.checkers.acceptance import Sighting

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from commands.campaign.run.plan import ALWAYS
+from commands.campaign.reference.plan import ALWAYS
 from commands.campaign.search.accounts import is_stuck
 from commands.campaign.search.run_record import COUNTED, ERROR, NOT_STARTED, RunRecord
 from harness.checkers.checker import Valid

@@ -2,7 +2,7 @@
 extreme.
 
 What is not drawn here keeps the moderate values that every plan draws
-(`commands.campaign.run.plan`). A seed has few extremes, so that they seldom keep each other from
+(`commands.campaign.reference.plan`). A seed has few extremes, so that they seldom keep each other from
 having an effect.
 """
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from commands.campaign.run.plan import EXACT
+from commands.campaign.reference.plan import EXACT
 from commands.campaign.shrink.passes import from_time
 from commands.campaign.shrink.recorded_schedule import (
     RecordedSchedule,

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from commands.campaign.run.plan import CLOSING, EXACT, Plan
+from commands.campaign.reference.plan import CLOSING, EXACT, Plan
 from harness.generator import SECOND_NS
 from harness.history.faults import healing_position, nemesis_invocations
 from harness.history.operation import NEMESIS, Operation

@@ -19,12 +19,12 @@ from typing import Any, TypeVar
 import msgspec
 
 from commands.campaign.project.systems import load_system_of
+from commands.campaign.reference.shrink.exact import size_words
 from commands.campaign.run.cutting_off import give_up_at
 from commands.campaign.run.executor import Threads
 from commands.campaign.run.outcome import Finished
 from commands.campaign.shrink.descent import CannotShrink, how_it_ends
 from commands.campaign.shrink.episode_passes import single_crash_points
-from commands.campaign.shrink.exact import size_words
 from commands.campaign.shrink.first_guesses import (
     clue_of,
     cut_scenario,

@@ -13,7 +13,7 @@ import msgspec
 
 from commands.campaign.project.copies import stored_in_place
 from commands.campaign.subjects.interface import Subject
-from commands.campaign.subjects.reference import USUAL, ReferenceCluster
+from commands.campaign.subjects.reference.subject import USUAL, ReferenceCluster
 from commands.campaign.subjects.system import SystemUnderTest
 from commands.campaign.systems.execution import found_system
 from harness.scenario import REFERENCE, Scenario

@@ -62,7 +62,7 @@ class Searching(Protocol):
         recorded: Mapping[str, Sequence[int]] | None = None,
         interrupt: Callable[[], None] | None = None,
     ) -> Finished:
-        """Plan, simulate and judge one seed of a search, see `commands.campaign.run.simulation`."""
+        """Plan, simulate and judge one seed of a search, see `commands.campaign.reference.simulation`."""
 
     def simulate_into(
         self,

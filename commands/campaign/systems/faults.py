@@ -11,7 +11,7 @@ from cluster.systems.services import further_nodes, own_nodes, services_of
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System, changes_members
 from cluster.worlds.system.abilities import abilities
-from commands.campaign.run.requirements import UnsupportedByWorld
+from commands.campaign.reference.requirements import UnsupportedByWorld
 from commands.campaign.run.shared_plan import (
     exact_package,
     expand_groups,

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from commands.campaign.run.plan import EXACT
+from commands.campaign.reference.plan import EXACT
 from harness.history.joint import plain_name, qualified, workload_of
 from harness.scenario import Scenario, workloads_in
 from workloads.catalogue import WORKLOADS

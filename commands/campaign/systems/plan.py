@@ -22,9 +22,9 @@ from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Tape
 from commands.campaign.project.extensions import is_file
 from commands.campaign.project.systems import name_of, with_options
+from commands.campaign.reference.plan import EXACT
 from commands.campaign.run.images import IMAGE_OPTIONS
 from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
-from commands.campaign.run.plan import EXACT
 from commands.campaign.run.shared_plan import Planned, make_test
 from commands.campaign.systems.faults import system_faults
 from commands.campaign.systems.joint_scenarios import PROMISE, option_types, with_workloads

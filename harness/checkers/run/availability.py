@@ -1,5 +1,5 @@
 """Checks that an operation succeeds soon after the last fault was undone, and that the cluster
-takes the write that ends the run (`nemesis.last_write`).
+takes the write that ends the run (`nemesis.reference.last_write`).
 
 The last action of the nemesis before that write counts as "the heal", except waiting for the
 cluster to catch up. A run without one is judged from its start. Only operations invoked

@@ -22,7 +22,7 @@ from harness.checkers.reference.durability.disk_images import (
     ImageChecker,
     StartResult,
 )
-from harness.run_keys import wrapped_data_key
+from harness.checkers.reference.run_keys import wrapped_data_key
 
 WRITER = full_node_id("w")
 KEY = (1, node16(WRITER))

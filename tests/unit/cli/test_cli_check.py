@@ -268,7 +268,7 @@ def test_documentation_names_every_model(model: str) -> None:
 def test_simulation_needs_no_columns() -> None:
     """Everything that a simulated run loads does without numpy."""
     script = (
-        "import sys\nimport commands.campaign.search.job, commands.campaign.run.simulation, "
+        "import sys\nimport commands.campaign.search.job, commands.campaign.reference.simulation, "
         "workloads.catalogue\n"
         "assert 'numpy' not in sys.modules"
     )

@@ -8,7 +8,7 @@ from node_lab import Lab, write_out
 
 from cluster.reference.encryption.sidecar import SIDECAR_NAME
 from cluster.reference.node.halted import NodeHalted
-from commands.cli.repair import command
+from commands.cli.reference.repair import command
 from harness.errors import UserMistake
 
 OTHER_USER = 12345

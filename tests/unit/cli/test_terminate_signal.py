@@ -38,7 +38,7 @@ def test_a_library_that_catches_everything_cannot_drop_it(then) -> None:
 IN_A_COMMAND = """
 import asyncio, signal, sys, threading, time
 from cluster.worlds.real_time.timeline import WallTimeline
-from commands.cli import bugs
+from commands.cli.reference import bugs
 from commands.cli.__main__ import main
 
 class Finalized:

@@ -20,7 +20,7 @@ from cluster.reference.encryption.payloads import (
     Registration,
     Rotation,
 )
-from harness.run_keys import wrapped_data_key as wrapped
+from harness.checkers.reference.run_keys import wrapped_data_key as wrapped
 
 NODE = 7
 BOOTSTRAP = Bootstrap(1, wrapped(1), 2, wrapped(2), (Registration(1, NODE, 0),))

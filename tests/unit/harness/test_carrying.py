@@ -10,9 +10,9 @@ import pytest
 
 from cluster.trace import Appended, RoleChanged
 from cluster.worlds.tape import Tape
-from commands.campaign.repeating.event_order import leader_in, scenario_by_events
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.event_order import leader_in, scenario_by_events
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate
 from harness.generator import PENDING, in_order, new_context, once
 from harness.history.faults import healing_position
 from harness.history.operation import NEMESIS, Operation

@@ -8,10 +8,15 @@ import msgspec
 import pytest
 
 from cluster.worlds.tape import Tape
+from commands.campaign.reference.plan import CLOSING, EXACT, make_plan
+from commands.campaign.reference.profiles import (
+    KEY_PROFILES,
+    PROFILES,
+    VERSION_PROFILES,
+    draw_profile,
+)
 from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
-from commands.campaign.run.plan import CLOSING, EXACT, make_plan
-from commands.campaign.search.bug_score import search_blind
-from commands.campaign.seeds.profiles import KEY_PROFILES, PROFILES, VERSION_PROFILES, draw_profile
+from commands.campaign.search.reference.bug_score import search_blind
 from commands.cli.options import _changes, known
 from harness.checkers.run.named_faults import NamedFaults
 from harness.scenario import PROFILE, Scenario, load_scenario

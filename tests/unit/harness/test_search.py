@@ -11,10 +11,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from commands.campaign.run import simulation
+from commands.campaign.reference import simulation
+from commands.campaign.reference.simulation import simulate
 from commands.campaign.run.cutting_off import cutting_off
 from commands.campaign.run.replay import replay
-from commands.campaign.run.simulation import simulate
 from commands.campaign.search import budget
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.determinism_check import NotDeterministic

@@ -11,9 +11,9 @@ import msgspec
 import pytest
 
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate
-from commands.campaign.shrink.known_answers import KnownResults
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.shrink.known_answers import KnownResults
+from commands.campaign.reference.simulation import simulate
 from commands.campaign.shrink.minimiser import TryCandidates, minimise
 from commands.campaign.shrink.passes import fewer_nodes, plainer_faults
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of

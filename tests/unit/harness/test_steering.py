@@ -7,9 +7,9 @@ from collections import Counter
 import pytest
 
 from cluster.worlds.tape import Tape
+from commands.campaign.reference.swarm_config import draw_configuration
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.steering import ARCHIVE_MAX, Steering, altered
-from commands.campaign.seeds.swarm_config import draw_configuration
 from harness.records.coverage import Cell
 from harness.scenario import SURVIVABLE, At, FaultEntry, Scenario
 

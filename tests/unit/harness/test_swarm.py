@@ -7,9 +7,9 @@ from collections import Counter
 import pytest
 
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import INTERVALS_S, Plan, make_plan
-from commands.campaign.run.requirements import UnsupportedByWorld, check_requirements
-from commands.campaign.run.world_abilities import CAPABILITIES
+from commands.campaign.reference.plan import INTERVALS_S, Plan, make_plan
+from commands.campaign.reference.requirements import UnsupportedByWorld, check_requirements
+from commands.campaign.reference.world_abilities import CAPABILITIES
 from harness.scenario import Scenario
 from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES
 

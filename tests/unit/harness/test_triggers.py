@@ -11,7 +11,7 @@ import pytest
 from cluster.trace import Event, Fault, Halted, Passed, RoleChanged, Started, Stopped
 from cluster.worlds.system.leadership import Leadership
 from cluster.worlds.system.node import role_of
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import FaultEntry, OnEvent, Scenario

@@ -8,7 +8,7 @@ import pytest
 from tiny_world import TinyWorld
 
 from cluster.worlds.tape import Tape
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.errors import UserMistake
 from harness.generator import new_context
 from harness.history.operation import NEMESIS, Operation

@@ -2,7 +2,7 @@
 
 import pytest
 
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.scenario import Scenario
 from workloads.catalogue import ON_REFERENCE
 

@@ -10,7 +10,7 @@ import pytest
 from cluster.ledger import LedgerRecord
 from cluster.trace import Fault
 from cluster.worlds.tape import Stream
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import At, FaultEntry, Scenario

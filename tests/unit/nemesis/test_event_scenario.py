@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from cluster.trace import HitPoint, Passed, RoleChanged, Stopped
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from commands.cli.options import known
 from harness.scenario import load_scenario
 

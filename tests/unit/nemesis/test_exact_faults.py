@@ -6,7 +6,7 @@ from itertools import permutations
 import pytest
 
 from cluster.trace import Fault, HitPoint, Started, Stopped
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS
 from harness.scenario import After, At, FaultEntry, Scenario

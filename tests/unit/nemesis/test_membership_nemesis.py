@@ -10,8 +10,8 @@ from cluster.reference.raft.core import Raft
 from cluster.reference.raft.quorum import majority_value
 from cluster.trace import Installed, Reconfigured
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate, simulate_plan
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate, simulate_plan
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS
 from harness.scenario import At, FaultEntry, Scenario

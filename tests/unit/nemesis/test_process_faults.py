@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from cluster.trace import SnapshotTaken, Started, Stopped
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.errors import UserMistake
 from harness.scenario import At, FaultEntry, Scenario
 from nemesis.catalogue import check_fault

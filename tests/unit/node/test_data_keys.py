@@ -25,7 +25,7 @@ from cluster.reference.raft.messages import Entry
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.requests import CrashOrder
 from cluster.trace import EpochBegun, Halted, KeysStored
-from harness.run_keys import KEK, data_key, wrapped_data_key
+from harness.checkers.reference.run_keys import KEK, data_key, wrapped_data_key
 
 SECRET = "a value that nobody may read"
 

@@ -17,9 +17,9 @@ from cluster.reference.encryption.errors import BadKeySize, KeyServiceFailed
 from cluster.reference.node import key_service
 from cluster.reference.node.key_file import KEY_VARIABLE, key_source
 from cluster.reference.node.key_service import unwrap_text, wrap_text
-from commands.cli.keys import command
+from commands.cli.reference.keys import command
+from harness.checkers.reference.run_keys import KEK
 from harness.errors import UserMistake
-from harness.run_keys import KEK
 
 TOKEN = "s.token"
 

@@ -20,7 +20,7 @@ from cluster.reference.machine.sealed_rows import has_keys_of
 from cluster.reference.node.halted import NodeHalted
 from cluster.reference.raft.messages import SnapshotChunk, SnapshotMeta, SnapshotReply
 from cluster.reference.raft.snapshot_transfer import REFUSED
-from harness.run_keys import KEK, wrapped_data_key
+from harness.checkers.reference.run_keys import KEK, wrapped_data_key
 
 KEYS = [key_in(group, "k", 2) for group in (0, 1)]
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from commands.cli.output import WIDTH, finding_lines, guarantee_lines, print_worlds
 from harness.checkers.checker import check_safely
 from harness.checkers.evidence import EVIDENCE_MAX

@@ -10,7 +10,7 @@ from cluster.systems.system import System
 from cluster.trace import Fault
 from cluster.worlds.tape import Tape
 from commands.campaign.project.systems import load_system
-from commands.campaign.run.plan import make_plan
+from commands.campaign.reference.plan import make_plan
 from commands.campaign.systems import faults
 from commands.campaign.systems.plan import plan_system
 from harness.checkers.checker import Checker, Run

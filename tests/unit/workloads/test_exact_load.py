@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.worlds.tape import Stream
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from commands.cli.options import known
 from harness.errors import UserMistake
 from harness.generator import PENDING, Context, new_context

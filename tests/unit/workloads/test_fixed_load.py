@@ -3,11 +3,11 @@
 import pytest
 
 from cluster.worlds.tape import Stream
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from harness.errors import UserMistake
 from harness.generator import PENDING, new_context
 from harness.scenario import Scenario
-from workloads.fixed import ASK_AGAIN_NS, fixed_load, steps_from
+from workloads.reference.fixed import ASK_AGAIN_NS, fixed_load, steps_from
 
 RAW = [{"f": "write", "value": ["k", 1]}, {"f": "write", "value": ["k", 2], "delay_s": 0.5}]
 

@@ -7,7 +7,7 @@ import pytest
 from cluster.reference.group_keys import key_in, keys_over
 from cluster.reference.machine.key_ranges import group_of
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
+from commands.campaign.reference.plan import make_plan
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from workloads.catalogue import WORKLOADS

@@ -11,8 +11,8 @@ from cluster.reference.machine.components import Components
 from cluster.reference.machine.kv_requests import STALE, KvResponse
 from cluster.reference.machine.machine import StateMachine
 from cluster.worlds.tape import Stream, Tape
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.simulation import simulate, simulate_plan
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.simulation import simulate, simulate_plan
 from harness.generator import new_context
 from harness.scenario import Scenario
 from workloads.catalogue import WORKLOADS

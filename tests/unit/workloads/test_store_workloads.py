@@ -14,17 +14,17 @@ from cluster.reference.bugs.catalogue import CATALOGUE
 from cluster.reference.machine.kv_requests import KvResponse
 from cluster.requests import Reply, ok, refused, unknown
 from cluster.worlds.tape import Stream
-from commands.campaign.run.simulation import simulate
+from commands.campaign.reference.simulation import simulate
 from commands.cli.run import command
 from harness.generator import new_context
 from harness.history.operation import Operation
 from harness.scenario import Scenario
 from workloads.bank import BankClient
 from workloads.catalogue import ON_REFERENCE, WORKLOADS
-from workloads.kv_client import INSISTING_MAX, KeyValueConnection
 from workloads.lock import LockClient
 from workloads.queue import QueueClient
-from workloads.session import SessionClient
+from workloads.reference.kv_client import INSISTING_MAX, KeyValueConnection
+from workloads.reference.session import SessionClient
 from workloads.transactions import TransactionClient, first_key, logged
 
 STORE = sorted(set(ON_REFERENCE) - {"lifecycle", "registry", "register", "set"})

@@ -40,8 +40,8 @@ from cluster.reference.machine.entries import (
 from cluster.reference.machine.kv_requests import KvMalformed, KvRequest, decode_batch, decode_kv
 from cluster.trace import Appended, Committed, Event, Installed, KeysStored, RoleChanged, Started
 from harness.checkers.reference.raft.encrypted_entries import EntryReader
+from harness.checkers.reference.run_keys import revealed
 from harness.checkers.trace_views import once_per_trace
-from harness.run_keys import revealed
 
 UNKNOWN = -1
 """The term of an entry that no event reports."""
@@ -357,7 +357,7 @@ def kv_requests(log: GroupLog) -> Iterator[tuple[int, KvRequest]]:
 
 
 def _as_in_history(request: KvRequest) -> KvRequest:
-    """Return the request with the values that the client has hidden (`harness.run_keys`)."""
+    """Return the request with the values that the client has hidden (`harness.checkers.reference.run_keys`)."""
     value, expected = revealed(request.value), revealed(request.expected)
     if value is request.value and expected is request.expected:
         return request

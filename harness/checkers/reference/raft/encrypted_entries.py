@@ -1,6 +1,6 @@
 """Decrypts the entries behind the raft cutover, so that checkers can read the whole log.
 
-The data keys are in the log itself, wrapped by the key of all test runs (`harness.run_keys`).
+The data keys are in the log itself, wrapped by the key of all test runs (`harness.checkers.reference.run_keys`).
 """
 
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from cluster.reference.encryption.keystore import Keystore
 from cluster.reference.encryption.node_keys import FRAME_BYTES, is_framed
 from cluster.reference.encryption.payloads import decode_bootstrap, decode_rotation
 from cluster.reference.machine.entries import OPCODE_BOOTSTRAP, OPCODE_ROTATION, body_of, opcode_of
-from harness.run_keys import KEK
+from harness.checkers.reference.run_keys import KEK
 
 
 class EntryReader:

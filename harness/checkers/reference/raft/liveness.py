@@ -6,7 +6,7 @@ node is excused if at the end it is down, paused, cut off, limited, stalled at a
 a failing disk, or if its group has no quorum. The fact ``held_back`` names these reasons; other
 checkers judge whether they are legitimate. If the run ends before the limit while a node is behind
 without an excuse, the verdict is unknown. This is rare, because runs wait with their last reads
-until all nodes have caught up (`nemesis.catch_up`).
+until all nodes have caught up (`nemesis.reference.catch_up`).
 
 The run ends at its last operation; what the world does afterwards for cleanup is ignored. Other
 events of nodes count even if they are later, because in simulation the clock of a node runs ahead

@@ -17,7 +17,7 @@ from cluster.reference.encryption.payloads import (
     Registration,
     Rotation,
 )
-from harness.run_keys import is_wrapped_key
+from harness.checkers.reference.run_keys import is_wrapped_key
 
 KeyChange = Bootstrap | Rotation
 

@@ -1,0 +1,1 @@
+"""Plan, run, replay, shrink and explore the reference cluster."""

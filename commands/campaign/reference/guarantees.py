@@ -1,0 +1,94 @@
+"""The three guarantees of the workload ``registry``, and what a run must show of them.
+
+Under the nemesis ``crash-replay`` a pass needs a replayed entry: of a run that stands alone, and of
+the seeds of a search together. A single valid run names the guarantees that it did not exercise;
+the search of a night passes only with all of them.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from cluster.worlds.tape import Tape
+from commands.campaign.reference.plan import ALWAYS, EXACT, make_plan
+from commands.campaign.reference.world_abilities import ON_THIS_MACHINE
+from commands.campaign.run.outcome import Finished
+from harness.run_result import RunResult
+from harness.scenario import Scenario
+
+_WORKLOAD: Final = "registry"
+
+GUARANTEES: Final = {
+    "replayed_noops": "replays of an equal epoch are no-ops",
+    "rollbacks_halted": "rollbacks halt",
+    "acked_sync_writes": "synced writes survive",
+}
+"""The fact that shows that a guarantee was exercised -> the guarantee."""
+
+EARNING: Final = {"durability": "data", "poison": "rollback", "rollback": "after-snapshot"}
+"""Options under which one run exercises every guarantee: restarts replay registrations onto their
+rows, and the rollback of such a row ends the run.
+"""
+
+
+def needed_replays(scenario: Scenario) -> dict[str, int]:
+    """Return the stimuli that crashes and replays of `scenario` must bring about, if it has any."""
+    if scenario.workload != _WORKLOAD:
+        return {}
+    nemeses = make_plan(scenario, Tape(scenario.seed)).drawn["nemesis"]
+    return {"replayed_entries": 1} if ALWAYS in nemeses else {}
+
+
+def standing_alone(scenario: Scenario) -> Scenario:
+    """Return `scenario` for a run whose verdict no other seed supports. What it sets itself stays.
+
+    A run on real nodes costs too much to leave to the seed what it exercises.
+    """
+    needed = needed_replays(scenario)
+    if not needed:
+        return scenario
+    listed = not {EXACT, "operations"}.isdisjoint(scenario.options)
+    options = {} if scenario.simulated or listed else EARNING
+    return msgspec.structs.replace(
+        scenario, options={**options, **scenario.options}, stimuli={**needed, **scenario.stimuli}
+    )
+
+
+def prefers_mounted_disks(scenario: Scenario) -> bool:
+    """Return whether the real nodes of `scenario` get mounted disks unasked, where they can.
+
+    Only such a disk sees for itself whether a write was synced, and whether a replay wrote.
+    """
+    is_here = scenario.world in ON_THIS_MACHINE
+    return scenario.workload == _WORKLOAD and is_here and "disk" not in scenario.options
+
+
+def with_gaps(finished: Finished) -> Finished:
+    """Return the run with the guarantees that its valid results say nothing about, if there are
+    any.
+    """
+    gaps = not_exercised(finished.results)
+    results = finished.results.replace(not_exercised=gaps) if gaps else finished.results
+    return msgspec.structs.replace(finished, results=results)
+
+
+def not_exercised(results: RunResult) -> list[str]:
+    """Return the guarantees that a valid run with these results says nothing about."""
+    if results.workload != _WORKLOAD or results.valid is not True:
+        return []
+    return [words for fact, words in GUARANTEES.items() if not results.facts.get(fact)]
+
+
+def needed_guarantees(scenario: Scenario) -> dict[str, str]:
+    """Return those of `GUARANTEES` that a long search of `scenario` must exercise.
+
+    A scenario that chooses another poison has left the rollbacks out on purpose.
+    """
+    if scenario.workload != _WORKLOAD:
+        return {}
+    needed = dict(GUARANTEES)
+    if scenario.options.get("poison", EARNING["poison"]) != EARNING["poison"]:
+        del needed["rollbacks_halted"]
+    return needed

@@ -1,0 +1,74 @@
+"""Carry out one run on real nodes. Time is real; load and random faults still come from
+the tape.
+"""
+
+from __future__ import annotations
+
+import time
+from functools import partial
+from typing import Any
+
+from cluster.entry_writes import writes_in
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.real_time.log_watch import LogWatch
+from cluster.worlds.tape import Tape
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.run.outcome import Finished, final_state, judge_run
+from commands.campaign.run.places import make_world
+from commands.campaign.run.world_errors import world_errors
+from harness.checkers.reference.raft.invariants import RaftChecker
+from harness.generator import SECOND_NS
+from harness.history.journal import Journal
+from harness.runner.interpreter import run as interpret
+from harness.scenario import NO_NEMESIS, Scenario, dump_scenario
+from harness.store import RunFolder
+from nemesis.episodes.waits import wait_until
+from nemesis.targets import leader_of
+
+_FIRST_LEADER_NS = 10 * SECOND_NS
+"""A cluster that has elected nobody by then gets its load and its faults all the same."""
+
+
+def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = None) -> Finished:
+    """Run `scenario` on real nodes whose files are in `folder`; the history is written during the
+    run.
+
+    Raises RunFailed with the end of a node's log if the cluster does not start.
+    """
+    tape = Tape(scenario.seed)
+    plan = make_plan(scenario, tape)
+    folder.write_scenario(dump_scenario(scenario))
+    state: dict[str, Any] = {}
+
+    async def main() -> None:
+        try:
+            await world.up()
+            folder.begin()
+            if not scenario.faults and scenario.nemesis != [NO_NEMESIS]:
+                # An election outlasts the warm-up, and on a busy machine a restart may outlast the
+                # load. A crash before the first leader would then leave a run without any write.
+                await wait_until(world, partial(leader_of, world), _FIRST_LEADER_NS)
+            await interpret(plan.test, world, journal, tape.stream("generator"))
+            state.update(await final_state(world, plan.node.groups))
+        finally:
+            await world.down()
+
+    with folder.open_history() as file, LogWatch(folder.path, plan.test.nodes) as logs:
+        journal = Journal(file, time.monotonic_ns)
+        with world_errors():
+            world = make_world(plan, folder.path, reach)
+            world.run(main())
+    logs.store(world.start_ns)
+    journal.facts |= world.facts()
+    return judge_run(
+        plan=plan,
+        journal=journal,
+        trace=world.trace(),
+        state=state,
+        raft=RaftChecker(),
+        draws=tape.draws(),
+        ledgers=world.ledgers(),
+        entry_writes=writes_in(world.ledgers()),
+        fingerprint="",
+        duration_ns=world.now_ns(),
+    )

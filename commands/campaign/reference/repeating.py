@@ -1,0 +1,54 @@
+"""How a run of the reference cluster is replayed and shrunk: in simulation."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from commands.campaign.reference.event_order import scenario_by_events
+from commands.campaign.reference.shrink.exact import shrink
+from commands.campaign.reference.simulation import simulate
+from commands.campaign.repeating.interface import Conclusion, Job, Repeating
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.replay import chosen_cause, recorded_plan, replay
+from commands.campaign.shrink.result_folder import ShrunkFolder
+from harness.errors import UserMistake
+from harness.scenario import Scenario
+from harness.store import RunFolder
+
+SHRINK_BUDGET_S: Final = 60.0
+
+
+class ReferenceRepeating(Repeating):
+    """See `Repeating`."""
+
+    def replay(self, job: Job, times: int | None) -> Conclusion:
+        if times is not None:
+            raise UserMistake(
+                "--times is for runs of systems: the reference cluster repeats exactly"
+            )
+        runs: list[Finished] = []
+
+        def simulate_and_keep(scenario: Scenario, **more: Any) -> Finished:
+            runs.append(simulate(scenario, **more))
+            return runs[-1]
+
+        again = replay(job.run, job.known, simulate_and_keep, job.copy, job.cause)
+        return Conclusion.of_replay(again, runs[-1].results)
+
+    def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
+        plan = recorded_plan(run, scenario)
+        return scenario_by_events(plan, run.read_history().operations, run.read_trace(), world)
+
+    def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
+        with job.progress("shrinking", 0) as bar:
+            budget_s = budget_s or SHRINK_BUDGET_S
+            summary = shrink(
+                job.run,
+                job.known,
+                budget_s=budget_s,
+                jobs=jobs,
+                progress=bar.at,
+                signature=job.cause,
+            )
+        shrunk = ShrunkFolder(job.run, chosen_cause(job.run, job.cause))
+        return Conclusion.of_shrinking(summary, shrunk)

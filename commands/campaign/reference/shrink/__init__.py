@@ -1,0 +1,1 @@
+"""Shrink a simulated failure of the reference cluster; `exact` is the way in."""

@@ -1,0 +1,174 @@
+"""Shrink a failing run to the smallest scenario that still fails for the same cause, and prove it
+by replays.
+
+The run is written down exactly (`recorded_schedule`), reduced as long as it fails alike
+(`minimiser`, `candidates`), given an end (`closing`), repeated up to `REPLAYS` times,
+and compared with the closest passing run. An interrupted job continues at the next call.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from contextlib import closing
+from functools import partial
+from typing import Any
+
+from commands.campaign.reference.shrink.candidates import Candidates, needs_bug
+from commands.campaign.reference.shrink.closest_passing_run import find_closest_passing_run
+from commands.campaign.reference.shrink.closing import closed
+from commands.campaign.reference.shrink.known_answers import KnownResults, code_version
+from commands.campaign.reference.simulation import simulate
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.replay import failure_of, recorded_plan
+from commands.campaign.shrink.descent import CannotShrink, how_it_ends
+from commands.campaign.shrink.first_guesses import Clue, clue_of, guesses
+from commands.campaign.shrink.minimiser import minimise
+from commands.campaign.shrink.passes import with_seeds
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of
+from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
+from harness.records.failure_cause import Cause
+from harness.records.shrunk import Shrunk
+from harness.scenario import Known, load_scenario
+from harness.store import RunFolder
+from reports.guarantees import fault_count
+
+REPLAYS = 100
+"""How often the result is run again, if the budget allows."""
+
+FIRST_SEEDS = 32
+"""How many seeds are tried for the exact schedule before giving up. A run on real nodes has no seed
+of its own in simulation.
+"""
+
+PROOF_SHARE = 0.2
+"""Fraction of the budget that is kept for replays and the closest passing run."""
+
+
+def shrink(
+    run: RunFolder,
+    known: Known,
+    *,
+    budget_s: float,
+    jobs: int,
+    progress: Callable[[int, str], None],
+    signature: str = "",
+) -> dict[str, Any]:
+    """Shrink `run` for at most `budget_s` seconds, write the result to its folder ``shrunk`` and
+    return the summary.
+
+    `progress(tried, words)` is called after every run; `failure_of` explains `signature`. Raises
+    CannotShrink, NotARunFolder, ScenarioError, HistoryDamaged.
+    """
+    began_s = time.monotonic()
+    cause = failure_of(run, "shrink", CannotShrink, signature)
+    plan = recorded_plan(run, load_scenario(run.read_scenario(), known))
+    history = run.read_history().operations
+    schedule = schedule_of(plan, history)
+    clue = clue_of(cause, run.read_results(), history)
+    folder = ShrunkFolder(run, cause)
+    answers = KnownResults(folder.answers, f"{cause} {scenario_of(schedule)} {code_version()}")
+    size, seeded = schedule.size, needs_bug(scenario_of(schedule))
+
+    def over(share: float) -> bool:
+        return time.monotonic() - began_s >= share * budget_s
+
+    candidates = Candidates(
+        cause,
+        answers,
+        jobs=jobs,
+        bugs_own=seeded,
+        over=lambda: over(1 - PROOF_SHARE),
+        progress=lambda tried: progress(tried, size_words(found[-1].size if found else size)),
+    )
+    found: list[RecordedSchedule] = []
+    with closing(answers), closing(candidates):
+        ended = how_it_ends(partial(_reduce, schedule, clue, candidates, found.append), found)
+    schedule = closed([schedule, *found], cause, seeded=seeded)
+    finished = simulate(scenario_of(schedule))
+    interrupted = ended == "interrupted"
+    replays, identical = _replays(finished, lambda: interrupted or over(1.0))
+    sibling = find_closest_passing_run(schedule, finished, lambda: interrupted or over(1.0))
+    shrunk = Shrunk(
+        run=str(run.path),
+        cause=cause,
+        before=(fault_count(run.read_results()), *size[1:]),
+        after=(fault_count(finished.results), *schedule.size[1:]),
+        complete=ended == "complete",
+        tried=len(answers.known),
+        wall_s=round(time.monotonic() - began_s, 1),
+        replays=replays,
+        identical=identical,
+        sibling=sibling[0] if sibling else None,
+    )
+    folder.write(finished, shrunk, sibling[1] if sibling else None)
+    return {**summary_of(shrunk, folder), "interrupted": interrupted}
+
+
+def _reduce(
+    schedule: RecordedSchedule,
+    clue: Clue,
+    candidates: Candidates,
+    found: Callable[[RecordedSchedule], None],
+) -> None:
+    """Reduce `schedule`; call `found` with every schedule that fails alike. Raises CannotShrink if
+    there is none.
+    """
+    failing = candidates.first(with_seeds(schedule, FIRST_SEEDS))
+    if failing is None:
+        raise CannotShrink(
+            "with its schedule written down, "
+            f"the run does not fail alike under any of {FIRST_SEEDS} seeds: "
+            "its failure depends on the timing of single messages; "
+            "reprise replay shows it again"
+        )
+    found(failing)
+    if guess := candidates.first(guesses(failing, clue)):
+        found(failing := guess)
+    minimise(failing, candidates.first, found)
+
+
+def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:
+    """Repeat the run `finished` up to `REPLAYS` times, at least once; return the number of runs and
+    of identical ones.
+    """
+    fingerprint = finished.results.fingerprint
+    done = identical = 0
+    while done < REPLAYS and not (done and over()):
+        identical += simulate(finished.scenario).results.fingerprint == fingerprint
+        done += 1
+    return done, identical
+
+
+def size_words(size: tuple[int, int, int]) -> str:
+    """Return the numbers of faults, operations and nodes as text."""
+    faults, operations, nodes = size
+    return f"operations {operations}, faults {faults}, nodes {nodes}"
+
+
+def describe_shrunk(summary: Mapping[str, Any]) -> str:
+    """Return the summary of `shrink` as text."""
+    before = summary["before"]
+    if summary["complete"]:
+        end = "nothing more can be removed"
+    elif summary["interrupted"]:
+        end = "interrupted; run the command again to continue"
+    else:
+        end = "budget used up; run the command again to continue"
+    sizes = ", ".join(
+        f"{name} {summary[name]} (of {before[name]})" for name in ("operations", "faults", "nodes")
+    )
+    lines = [
+        Cause(**summary["cause"]).words,
+        f"  {sizes}; {end}",
+        f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",
+        *(
+            [f"  {summary['failed']} of {summary['runs']} seeds failed"]
+            if summary.get("runs")
+            else []
+        ),
+        f"  scenario: {summary['scenario']}",
+        f"  test:     {summary['test']}",
+        f"  page:     {summary['page']}",
+    ]
+    return "\n".join(lines)

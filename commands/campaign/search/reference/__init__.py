@@ -1,0 +1,1 @@
+"""Searches for the seeded bugs of the reference cluster."""

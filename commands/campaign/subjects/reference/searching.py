@@ -1,0 +1,60 @@
+"""How the reference cluster is searched: in simulation."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from collections.abc import Set as AbstractSet
+from typing import Final
+
+from cluster.worlds.tape import Tape
+from commands.campaign.reference.guarantees import needed_replays
+from commands.campaign.reference.plan import EXACT
+from commands.campaign.reference.profiles import draw_profile
+from commands.campaign.reference.simulation import simulate
+from commands.campaign.reference.swarm_config import draw_configuration
+from commands.campaign.reference.world_abilities import named_nemeses
+from commands.campaign.run.shared_plan import node_names
+from commands.campaign.seeds.seed_plan import Place
+from commands.campaign.subjects.searching import Searching
+from harness.scenario import PROFILE, Scenario
+from workloads.catalogue import WORKLOADS
+
+MANY_SEEDS: Final = 20
+"""From this number of seeds on, a search must have seen the facts that its workload needs
+(`WorkloadEntry.over_many`).
+"""
+OF_PROFILES: Final = ("clock", "disk")
+"""The kinds of fault that the profiles of any workload add to its own."""
+
+
+class ReferenceSearching(Searching):
+    """See `Searching`."""
+
+    simulate = staticmethod(simulate)
+
+    def can_search(self, world: str) -> bool:
+        return world == "sim"
+
+    def kinds_of_fault(self, scenario: Scenario, *, profiles: bool) -> Collection[str]:
+        if scenario.faults or {EXACT, PROFILE} & scenario.options.keys():
+            return ()
+        if scenario.nemesis:
+            return named_nemeses(scenario, {"nodes": node_names(scenario.nodes)})
+        return (*WORKLOADS[scenario.workload].nemeses, *(OF_PROFILES if profiles else ()))
+
+    def plan_seed(
+        self, scenario: Scenario, chosen: AbstractSet[str], place: Place, *, wide: bool
+    ) -> Scenario:
+        tape = Tape(scenario.seed)
+        if wide:
+            return draw_configuration(scenario, chosen, tape.stream("widths"))
+        return draw_profile(scenario, chosen, tape.stream("profile"))
+
+    def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
+        """Few seeds, and a scenario that chooses its own faults, need only what a single
+        run needs.
+        """
+        needed = needed_replays(scenario)
+        if seeds >= MANY_SEEDS and not scenario.nemesis and not scenario.faults:
+            needed |= WORKLOADS[scenario.workload].over_many
+        return needed

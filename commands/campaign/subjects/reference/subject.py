@@ -1,0 +1,89 @@
+"""The reference cluster as a `Subject`. It runs in every world, and is searched, replayed and
+shrunk in simulation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.tape import Tape
+from commands.campaign.reference.guarantees import standing_alone, with_gaps
+from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.real_nodes import execute
+from commands.campaign.reference.repeating import ReferenceRepeating
+from commands.campaign.reference.requirements import check_requirements
+from commands.campaign.reference.simulation import simulate
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.places import PLACES, Needs, Say, prepared_image
+from commands.campaign.subjects.interface import Subject
+from commands.campaign.subjects.reference.searching import ReferenceSearching
+from harness.scenario import Scenario
+from harness.store import RunFolder, check_folder_name, folder_name
+
+USUAL: Final[dict[str, dict[str, Any]]] = {
+    "sim": {"nodes": 5, "concurrency": 5, "rate": 20.0, "time_limit_s": 6.0},
+    "local": {"nodes": 3, "concurrency": 5, "rate": 20.0, "time_limit_s": 12.0},
+    "docker": {"nodes": 5, "concurrency": 5, "rate": 20.0, "time_limit_s": 12.0},
+    "ssh": {"nodes": 3, "concurrency": 5, "rate": 20.0, "time_limit_s": 12.0},
+}
+"""World -> default size of a run."""
+
+MAIN_WORKLOAD: Final = "registry"
+
+_LINKS: Final = {
+    "cut-clients": ("cut", "clients cannot be cut off: "),
+    "link-faults": ("link-faults", "links cannot be made bad: "),
+}
+"""What a fault needs -> its entry in `Needs.links`. The nodes cut the links between them by
+themselves.
+"""
+
+
+class ReferenceCluster(Subject):
+    """See `Subject`. `sizes` are the default sizes by world."""
+
+    default_world = "sim"
+    quick_seeds = True
+    searching = ReferenceSearching()
+    repeating = ReferenceRepeating()
+
+    def __init__(self, sizes: Mapping[str, Mapping[str, Any]]) -> None:
+        self._sizes = sizes
+
+    def default_workload(self) -> str:
+        return MAIN_WORKLOAD
+
+    def usual_size(self, world: str, hosts: int = 0) -> Mapping[str, Any]:
+        return {**self._sizes.get(world, {}), **({"nodes": hosts} if hosts else {})}
+
+    def check(self, scenario: Scenario) -> None:
+        check_folder_name("scenario's name", self.run_name(scenario))
+        check_requirements(scenario)
+
+    def needs(self, scenario: Scenario, say: Say) -> Needs:
+        plan = make_plan(scenario, Tape(scenario.seed))
+        disk = {"disk"} if scenario.options.get("disk") == "mounted" else set()
+        return Needs(
+            nodes=len(plan.test.nodes),
+            image=prepared_image,
+            links=[link for need, link in _LINKS.items() if need in plan.needs],
+            abilities=(plan.needs & {"limits", "realtime"}) | disk,
+        )
+
+    def run_name(self, scenario: Scenario) -> str:
+        return scenario.name or folder_name(Path(scenario.workload).stem)
+
+    def describe_nodes(self, scenario: Scenario) -> str:
+        nodes_are = "simulated nodes" if scenario.simulated else PLACES[scenario.world].nodes_are
+        return f"{scenario.nodes} {nodes_are}"
+
+    def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
+        scenario = standing_alone(scenario)
+        if not scenario.simulated:
+            return with_gaps(execute(scenario, folder, reach))
+        finished = simulate(scenario)
+        folder.begin()
+        return with_gaps(finished)

@@ -1,0 +1,1 @@
+"""The commands that serve only the reference cluster."""

@@ -1,0 +1,1 @@
+"""The parts of reports that need the log entries of the reference cluster."""
