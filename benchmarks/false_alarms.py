@@ -20,7 +20,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from commands.campaign.search.many_seeds import search
 from commands.campaign.search.planner import SearchMode
-from commands.cli.scenarios import USUAL
+from commands.campaign.subjects.reference.subject import USUAL
 from harness.scenario import Scenario
 from workloads.catalogue import ON_REFERENCE
 

@@ -20,7 +20,8 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parents[1]
+from other_commit import clone_commit
+
 _PR_SET_CHILD_SUBREAPER = 36
 
 
@@ -42,9 +43,7 @@ class Cost(NamedTuple):
 def first_start(commit: str, folder: Path, *, runs: bool) -> Cost:
     """Clone `commit` into `folder`, install, and run the main job, which must pass."""
     clone = folder / "reprise"
-    revision = subprocess.check_output(["git", "-C", ROOT, "rev-parse", commit], text=True).strip()
-    subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, clone], check=True)
-    subprocess.run(["git", "-C", clone, "checkout", "--quiet", "--detach", revision], check=True)
+    clone_commit(commit, clone)
     caches = {"PIP_NO_CACHE_DIR": "1", "UV_NO_CACHE": "1", "XDG_CACHE_HOME": str(folder / "cache")}
     environment = {**os.environ, **caches}
     before_cpu_s, began_s = descendants_cpu_s(), time.monotonic()

@@ -396,6 +396,7 @@ NAMES: Final = {
     "cluster.raft.peer:LEADER_WORDS": "LEADER_MESSAGES",
     "cluster.storage.disk:SECTOR_BYTES": "cluster.power_loss:SECTOR_BYTES",
     "cluster.storage.wal_frames:witness_behind": "find_later_durable_frame",
+    "cluster.worlds.ssh.keeping:boot": "cluster.worlds.hosts.ssh.host_commands:boot",
     "commands.campaign.search.many_seeds:FIRST_RUN_S": (
         "commands.campaign.search.budget:FIRST_RUN_S"
     ),
@@ -494,8 +495,13 @@ NAMES: Final = {
     ),
     "harness.campaign.outcome:conclude": "judge_run",
     "harness.campaign.outcome:keep": "store_run",
+    "harness.campaign.places:make_world": "commands.campaign.reference.real_worlds:make_world",
     "harness.campaign.places:prepare": "commands.campaign.subjects.single_run:prepare",
+    "harness.campaign.places:prepared_image": (
+        "commands.campaign.reference.real_worlds:prepared_image"
+    ),
     "harness.campaign.places:reach_of": "reach_from_environment",
+    "harness.campaign.replay:replay": "commands.campaign.reference.repeating:replay_run",
     "harness.campaign.run.jobs:MANY_SEEDS": (
         "commands.campaign.subjects.reference.searching:MANY_SEEDS"
     ),
@@ -503,6 +509,14 @@ NAMES: Final = {
     "harness.campaign.runs:MANY_SEEDS": "commands.campaign.subjects.reference.searching:MANY_SEEDS",
     "harness.campaign.runs:command_of": "commands.campaign.run.storing:command_of",
     "harness.campaign.runs:run_real": "run_seed",
+    "harness.campaign.self_check:Step": "commands.campaign.reference.first_difference:Step",
+    "harness.campaign.self_check:WATCHED_MAX": (
+        "commands.campaign.reference.first_difference:WATCHED_MAX"
+    ),
+    "harness.campaign.self_check:first_difference": (
+        "commands.campaign.reference.first_difference:first_difference"
+    ),
+    "harness.campaign.self_check:watched": "commands.campaign.reference.first_difference:watched",
     "harness.campaign.shrink:Ended": "commands.campaign.shrink.descent:Ended",
     "harness.campaign.score:look_for": "search_bug",
     "harness.campaign.search.coverage_files:write_coverage": (
@@ -519,7 +533,9 @@ NAMES: Final = {
     "harness.campaign.shrink_answers:Answers": "KnownResults",
     "harness.campaign.shrink_cause:shows": "fails_for",
     "harness.campaign.shrink_course:Course": "RecordedSchedule",
-    "harness.campaign.shrink_course:course_of": "schedule_of",
+    "harness.campaign.shrink_course:course_of": (
+        "commands.campaign.reference.recorded_run:schedule_of"
+    ),
     "harness.campaign.shrink_course:healing_of": "healing_position",
     "harness.campaign.shrink_minimise:Ask": "TryCandidates",
     "harness.campaign.shrink_sibling:Sibling": "ClosestPassingRun",
@@ -632,10 +648,18 @@ NAMES: Final = {
     "harness.cli.checking:tell": "print_check",
     "harness.cli.checking:told": "result_line",
     "harness.cli.comparing:tell_comparison": "print_comparison",
+    "harness.cli.explore:IMAGES_MAX": "commands.cli.reference.explore:IMAGES_MAX",
+    "harness.cli.explore:PASSES_MAX": "commands.cli.reference.explore:PASSES_MAX",
+    "harness.cli.explore:USUAL_IMAGES": "commands.cli.reference.explore:USUAL_IMAGES",
+    "harness.cli.explore:USUAL_PASSES": "commands.cli.reference.explore:USUAL_PASSES",
+    "harness.cli.explore:USUAL_STEPS": "commands.cli.reference.explore:USUAL_STEPS",
+    "harness.cli.explore:USUAL_WORKLOAD": "commands.cli.reference.explore:USUAL_WORKLOAD",
     "harness.cli.guard:guarded": "run_command",
     "harness.cli.guard:told_defect": "save_traceback",
     "harness.cli.night_child:carry_out": "run_entry",
     "harness.cli.run:MAIN_JOB": "commands.campaign.subjects.reference.subject:MAIN_WORKLOAD",
+    "harness.cli.scenarios:MAIN_JOB": "commands.campaign.reference.main_job:MAIN_JOB",
+    "harness.cli.scenarios:USUAL": "commands.campaign.subjects.reference.subject:USUAL",
     "harness.cli.shrink:USUAL_BUDGET_S": ("commands.campaign.repeating.reference:SHRINK_BUDGET_S"),
     "harness.cli.telling:tell": "print_summary",
     "harness.cli.telling:tell_carried": "print_reproduction",

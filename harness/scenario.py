@@ -16,6 +16,7 @@ Workloads, worlds, nemeses and bugs are names here; callers pass those that exis
 
 import re
 from collections.abc import Iterable, Mapping
+from collections.abc import Set as AbstractSet
 from typing import Annotated, Any
 
 import msgspec
@@ -41,6 +42,8 @@ SECONDS_MAX = 10_000_000
 THERE = "there"
 """A target of a fault that waits for an event: the node at which the event happened."""
 
+CRASH_REPLAY = "crash-replay"
+"""The nemesis that crashes nodes of the reference cluster so that they replay their logs."""
 NO_NEMESIS = "none"
 """The nemesis that stands for no faults; with an empty list the run chooses its nemeses."""
 
@@ -212,7 +215,7 @@ class Known(msgspec.Struct, frozen=True, kw_only=True):
     workloads: frozenset[str]
     worlds: frozenset[str]
     nemeses: frozenset[str]
-    bugs: frozenset[str]
+    bugs: AbstractSet[str]
     compats: frozenset[str]
     faults: frozenset[str]
 

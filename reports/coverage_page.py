@@ -11,10 +11,10 @@ from typing import Final
 
 import msgspec
 
-from cluster.reference.node.crash_points import CATALOGUE
 from harness.records.coverage import CRASH, RAFT, Cell
 from harness.records.coverage_files import Coverage, page_file, read_coverage
 from harness.store import RunFolder
+from reports.catalogue import named_crash_points
 from reports.page import render_template
 from reports.wording import counted
 
@@ -65,13 +65,14 @@ def write_coverage_page(folder: RunFolder) -> None:
     """
     coverage = read_coverage(folder)
     if coverage is not None:
-        page_file(folder).write_text(render_coverage_page(coverage), encoding="utf-8")
+        page = render_coverage_page(coverage, of_system=bool(folder.read_results().system))
+        page_file(folder).write_text(page, encoding="utf-8")
 
 
-def render_coverage_page(coverage: Coverage) -> str:
-    """Return the HTML page."""
+def render_coverage_page(coverage: Coverage, *, of_system: bool = False) -> str:
+    """Return the HTML page. A system has no named crash points, and so no table of them."""
     columns = [Column(role, phase) for role in ROLES for phase in PHASES]
-    rows = matrix(coverage.cells, columns)
+    rows = [] if of_system else matrix(coverage.cells, columns)
     raft = [(cell, runs) for cell, runs in coverage.cells if cell[0] == RAFT]
     happened = Counter(str(cell[1]) for cell, _ in raft)
     return render_template(
@@ -100,7 +101,7 @@ def matrix(cells: Sequence[tuple[Cell, int]], columns: Sequence[Column]) -> list
             entry = f"entry with opcode {opcode}" if int(opcode) >= 0 else "no entry"
             found.setdefault(place, []).append((f"{action}, {entry}: {counted(runs, 'run')}", runs))
     rows = []
-    for point, words in CATALOGUE.items():
+    for point, words in named_crash_points().items():
         cells_of_point = [found.get((point, column), []) for column in columns]
         marks = [
             Mark(

@@ -8,7 +8,8 @@ import msgspec
 from cluster.trace import Event
 from harness.checkers.run.circumstances import compared, elements_of, steps_of_loss
 from harness.history.operation import Operation
-from reports.operation_context import answer_to, entries_of
+from reports.catalogue import entries_phrase
+from reports.operation_context import answer_to
 from reports.wording import ROLES, compact, counted
 
 OPERATIONS_MAX: Final = 12
@@ -97,12 +98,8 @@ def completion_phrase(found: Mapping[str, Any], one: Named, trace: Sequence[Even
     if answer := answer_to(ended, invoked_ns, trace):
         role = ROLES.get(answer.role, answer.role)
         text += f"; answered as {role} of term {answer.term:,} at applied index {answer.applied:,}"
-    elif entries := entries_of(ended, invoked_ns, trace):
-        numbers = " and ".join(f"{index:,}" for index, _ in entries)
-        request = entries[0][1]
-        value = [request.expected, request.value] if request.op == "cas" else request.value
-        what = request.op if request.op == "txn" else f"{request.op} {compact(value)}"
-        text += f"; {'entry' if len(entries) == 1 else 'entries'} {numbers}: {what}"
+    elif entries := entries_phrase(ended, invoked_ns, trace):
+        text += f"; {entries}"
     return text
 
 

@@ -1,14 +1,12 @@
-"""What history and trace know of a client's operation: how a node answered it, which log entries
-hold its request, and which crashes can have undone it.
+"""What history and trace know of a client's operation: how a node answered it, and which crashes
+can have undone it.
 """
 
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.reference.machine.kv_requests import KvRequest
 from cluster.trace import Applied, Event, ReadAnswered, Stopped, WorkLost
-from harness.checkers.reference.raft.committed_log import committed_logs, kv_requests
 from harness.checkers.run.unused_disks import SYNCFS
 from harness.checkers.trace_views import once_per_trace
 from harness.history.operation import Operation
@@ -28,21 +26,6 @@ def answer_to(operation: Operation, invoked_ns: int, trace: Sequence[Event]) -> 
         if invoked_ns <= event.at_ns <= operation.time_ns
     ]
     return answers[-1] if answers else None
-
-
-def entries_of(
-    operation: Operation, invoked_ns: int, trace: Sequence[Event]
-) -> list[tuple[int, KvRequest]]:
-    """Return the committed entries that hold the request of an operation: more than one if it was
-    repeated, none if it needed no entry.
-    """
-    requests = _requests_of_clients(trace).get(f"p{operation.process}", ())
-    numbers = [
-        request.sequence
-        for applied_ns, _, request in requests
-        if invoked_ns <= applied_ns <= operation.time_ns
-    ]
-    return [(index, request) for _, index, request in requests if request.sequence in numbers[:1]]
 
 
 def crashes_between(since_ns: int, until_ns: int, trace: Sequence[Event]) -> Sequence[Event]:
@@ -106,19 +89,3 @@ def _batches(trace: Sequence[Event]) -> Counter[tuple[str, int, int]]:
     return Counter(
         (event.node, event.group, event.at_ns) for event in trace if type(event) is Applied
     )
-
-
-@once_per_trace
-def _requests_of_clients(trace: Sequence[Event]) -> dict[str, list[tuple[int, int, KvRequest]]]:
-    """Return client -> the time at which the first node applied an entry, its index and request."""
-    applied_ns: dict[tuple[int, int], int] = {}
-    for event in trace:
-        if type(event) is Applied:
-            applied_ns.setdefault((event.group, event.index), event.at_ns)
-    requests: dict[str, list[tuple[int, int, KvRequest]]] = {}
-    for group, log in committed_logs(trace).items():
-        for index, request in kv_requests(log):
-            if (group, index) in applied_ns:
-                found = requests.setdefault(request.client, [])
-                found.append((applied_ns[group, index], index, request))
-    return requests

@@ -26,6 +26,7 @@ from harness.history.shown import printable
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
 from reports.accounts import group_phrase, runs_phrase
+from reports.catalogue import halts_on_purpose
 from reports.clocks import clock_series
 from reports.columns import columns, rows
 from reports.facts import single_facts, tables
@@ -35,8 +36,7 @@ from reports.guarantees import FAULT_NAMES, faults_phrase, guarantees, of_all_se
 from reports.merged_logs import logged_lines, merged_logs, with_time_of_line
 from reports.node_log import NodeLog
 from reports.rates import rate_series
-from reports.reference.expected_halts import PlannedHalt, planned_halts
-from reports.replica_lanes import lanes
+from reports.replica_lanes import PlannedHalt, lanes
 from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
 from reports.services import limit_phrases, services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
@@ -108,7 +108,7 @@ def render(data: ReportData) -> str:
     evidence = [found for kind in kinds for found in (kind.first, *kind.others)]
     places = logged_lines(evidence, data.logs)
     found = cards([with_time_of_line(one, places) for one in evidence], data.context)
-    planned = planned_halts(results, data.trace)
+    planned = halts_on_purpose(results, data.trace)
     needed = stimuli(results)
     return render_template(
         "report.html",

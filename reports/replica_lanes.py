@@ -67,6 +67,22 @@ class Mark(msgspec.Struct, frozen=True, array_like=True):
     text: str
 
 
+class PlannedHalt(msgspec.Struct, frozen=True, kw_only=True):
+    """An entry planted to halt every replica of `group`. `nodes` did so, at each of
+    their starts.
+    """
+
+    group: int
+    index: int
+    error_class: str
+    nodes: list[str]
+    text: str
+
+    def caused(self, event: Halted) -> bool:
+        here = (self.group, self.index, self.error_class)
+        return (event.group, event.index, event.error_class) == here
+
+
 class Lane(msgspec.Struct, frozen=True, kw_only=True):
     """The chart data of one replica. `applied` alternates time (µs) and index; an index of -1 ends
     the line of a process. It is empty for other systems.

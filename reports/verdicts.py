@@ -11,11 +11,11 @@ from typing import Any, Final
 
 from cluster.command_name import REPRISE, as_called
 from cluster.node_names import first_service
-from cluster.reference.bugs.catalogue import CATALOGUE
 from harness.checkers.invariant_names import named_cause
 from harness.run_result import RunResult
 from harness.verdict import OWN, Stimulus
 from reports.accounts import thin_phrase
+from reports.catalogue import bug_with_title
 from reports.findings import Card
 from reports.wording import counted, fact_name
 
@@ -68,7 +68,7 @@ def planted_bug(bug: str, compat: str) -> str:
     empty if they do not. `badge_of` says whether that is a bug of ours.
     """
     if bug:
-        return f"{bug} ({CATALOGUE[bug].title})" if bug in CATALOGUE else bug
+        return bug_with_title(bug)
     if compat == "original":
         return "--compat original (our implementation of the rules of bootjp/elastickv)"
     return ""

@@ -29,6 +29,13 @@ from harness.generator import (
 from harness.history.operation import Operation
 from harness.scenario import InOrder
 
+EXACT = "exact_operations"
+"""The option that replaces a workload's load and final reads with listed operations."""
+CLOSING = "closing_operations"
+"""The option that lets so many operations of the workload's own load follow the listed ones, and
+then its final operations.
+"""
+
 Seconds = Annotated[float, msgspec.Meta(ge=0, le=10_000_000)]
 Thread = Annotated[int, msgspec.Meta(ge=0)]
 

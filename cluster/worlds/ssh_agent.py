@@ -12,7 +12,8 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
-from typing import Any
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any
 
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.ssh.agent_messages import (
@@ -24,8 +25,12 @@ from cluster.worlds.hosts.ssh.agent_messages import (
     ToHarness,
     message_frame,
 )
+from cluster.worlds.hosts.ssh.host_commands import HostCommands
+from cluster.worlds.hosts.ssh.node_commands import Send
 from cluster.worlds.hosts.ssh.system_commands import SystemCommands
-from cluster.worlds.reference.ssh.agent_commands import AgentCommands
+
+if TYPE_CHECKING:
+    from cluster.worlds.reference.ssh.agent_commands import AgentCommands
 
 LEASE_S = 20.0
 """How long the node runs at most after the last message from the harness."""
@@ -56,14 +61,41 @@ class _Connection:
         return list(self._frames.feed(data)) if data else None
 
 
+class _Catalogue:
+    """All commands by name. The tasks that send the output of a node are added to `tasks`."""
+
+    def __init__(self, send: Send, tasks: set[asyncio.Task[Any]]) -> None:
+        self._send, self._tasks = send, tasks
+        self._system = SystemCommands(send)
+        self._reference: AgentCommands | None = None
+        tasks.add(asyncio.create_task(self._system.follow()))
+        self._commands = {f"system_{name}": command for name, command in self._system.acts.items()}
+        self._commands |= {name: getattr(HostCommands(), name) for name in HostCommands.NAMES}
+
+    def named(self, name: str) -> Callable[..., Awaitable[Any]]:
+        """Return a command. Raises KeyError."""
+        return self._commands.get(name) or self.of_reference_cluster().acts[name]
+
+    def of_reference_cluster(self) -> AgentCommands:
+        """Return the commands for its node, which the host of a system never imports."""
+        if self._reference is None:
+            from cluster.worlds.reference.ssh.agent_commands import AgentCommands  # noqa: PLC0415
+
+            self._reference = AgentCommands(self._send)
+            self._tasks.add(asyncio.create_task(self._reference.follow()))
+        return self._reference
+
+    async def close(self) -> None:
+        """End the node and undo all changes of the host."""
+        await self._system.close()
+        if self._reference is not None:
+            await self._reference.close()
+
+
 async def _run() -> None:
     connection = await _connect()
-    commands = AgentCommands(connection.send)
-    system = SystemCommands(connection.send)
-    commands.acts |= {f"system_{name}": command for name, command in system.acts.items()}
-    tasks: set[asyncio.Task[Any]] = {
-        asyncio.create_task(one.follow()) for one in (commands, system)
-    }
+    tasks: set[asyncio.Task[Any]] = set()
+    commands = _Catalogue(connection.send, tasks)
     serving = asyncio.create_task(_serve(connection, commands, tasks))
     lease = asyncio.create_task(_wait_for_silence(connection))
     try:
@@ -73,26 +105,25 @@ async def _run() -> None:
     finally:
         for task in (serving, lease, *tasks):
             task.cancel()
-        await system.close()
         await commands.close()
 
 
 async def _serve(
-    connection: _Connection, commands: AgentCommands, tasks: set[asyncio.Task[Any]]
+    connection: _Connection, commands: _Catalogue, tasks: set[asyncio.Task[Any]]
 ) -> None:
     while (messages := await connection.receive()) is not None:
         for message in messages:
             if isinstance(message, FileChunk):
-                commands.take(message)
+                commands.of_reference_cluster().take(message)
                 continue
             task = asyncio.create_task(_answer(connection, commands, message))
             tasks.add(task)
             task.add_done_callback(tasks.discard)
 
 
-async def _answer(connection: _Connection, commands: AgentCommands, call: Call) -> None:
+async def _answer(connection: _Connection, commands: _Catalogue, call: Call) -> None:
     try:
-        value = await commands.acts[call.act](**call.arguments)
+        value = await commands.named(call.act)(**call.arguments)
         answer = Answer(call.number, value)
     except WorldMissing as missing:
         answer = Answer(call.number, failed=str(missing), remedy=missing.remedy)

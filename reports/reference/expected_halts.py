@@ -7,8 +7,6 @@ the run planted one (``plan.poison`` in the results).
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-import msgspec
-
 from cluster.trace import Event, Halted
 from harness.checkers.reference.registry.reference_model import (
     HALT_KINDS,
@@ -16,25 +14,10 @@ from harness.checkers.reference.registry.reference_model import (
     reference_registries,
 )
 from harness.run_result import RunResult
+from reports.replica_lanes import PlannedHalt
 from reports.wording import counted
 
 _REASONS: Final = {"kek": "it needs a key that no node has", "malformed": "it is malformed"}
-
-
-class PlannedHalt(msgspec.Struct, frozen=True, kw_only=True):
-    """An entry planted to halt every replica of `group`. `nodes` did so, at each of
-    their starts.
-    """
-
-    group: int
-    index: int
-    error_class: str
-    nodes: list[str]
-    text: str
-
-    def caused(self, event: Halted) -> bool:
-        here = (self.group, self.index, self.error_class)
-        return (event.group, event.index, event.error_class) == here
 
 
 def planned_halts(results: Mapping[str, Any], trace: Sequence[Event]) -> list[PlannedHalt]:
@@ -42,28 +25,27 @@ def planned_halts(results: Mapping[str, Any], trace: Sequence[Event]) -> list[Pl
     poison = str(RunResult.of(results).plan.get("poison") or "none").split("-", maxsplit=1)[0]
     if poison == "none":
         return []
-    found = []
+    planned = []
     halts = [event for event in trace if type(event) is Halted]
     for group, model in reference_registries(trace).items():
         halt = model.halt
         if halt is None or HALT_KINDS.get(halt.error_class) != poison:
             continue
         wanted = (group, halt.index, halt.error_class)
-        here = [one for one in halts if (one.group, one.index, one.error_class) == wanted]
+        here = [event for event in halts if (event.group, event.index, event.error_class) == wanted]
         nodes = sorted({event.node for event in here})
         text = (
             f"Entry {halt.index:,} was planted past the leader's check: {_reason(halt, poison)}. "
-            "Every "
-            "replica must halt at it, and again at every start. "
+            "Every replica must halt at it, and again at every start. "
             f"{', '.join(nodes) or 'No replica'} "
             f"halted, {counted(len(here), 'time')} in all."
         )
-        found.append(
+        planned.append(
             PlannedHalt(
                 group=group, index=halt.index, error_class=halt.error_class, nodes=nodes, text=text
             )
         )
-    return found
+    return planned
 
 
 def _reason(halt: Expectation, kind: str) -> str:
@@ -77,6 +59,5 @@ def _reason(halt: Expectation, kind: str) -> str:
         )
     return (
         f"it registers a writer under key {key} whose identity shares its 16 bits with the owner "
-        "of the "
-        f"row (a collision)"
+        "of the row (a collision)"
     )

@@ -14,7 +14,7 @@ from commands.campaign.reference.plan import make_plan
 from commands.campaign.reference.simulation import simulate, simulate_plan
 from commands.campaign.search.planner import MIXED, fresh_attempt
 from commands.campaign.search.reference.bug_score import scenario_of
-from commands.cli.scenarios import USUAL
+from commands.campaign.subjects.reference.subject import USUAL
 from harness.scenario import Scenario
 
 pytestmark = pytest.mark.slow

@@ -17,12 +17,13 @@ from cluster.reference.storage.wal import WriteAheadLog
 from cluster.trace import Halted, Started
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.event_order import scenario_by_events
+from commands.campaign.reference.main_job import MAIN_JOB
 from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.requirements import UnsupportedByWorld, check_requirements
+from commands.campaign.reference.requirements import check_requirements
 from commands.campaign.reference.simulation import simulate_plan
+from commands.campaign.run.world_errors import UnsupportedByWorld
 from commands.campaign.subjects.reference.subject import USUAL
 from commands.cli.run import MAIN_JOB_SEEDS
-from commands.cli.scenarios import MAIN_JOB
 from harness.scenario import Scenario
 from workloads.reference.registry import POISONS, ROLLBACKS
 

@@ -22,9 +22,10 @@ import pytest
 
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.recorded_run import schedule_of
 from commands.campaign.reference.shrink.exact import shrink
 from commands.campaign.reference.simulation import simulate
-from commands.campaign.shrink.recorded_schedule import scenario_of, schedule_of
+from commands.campaign.shrink.recorded_schedule import scenario_of
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.campaign.subjects.single_run import run_seed
 from commands.cli import main

@@ -18,15 +18,15 @@ from typing import Any
 import msgspec
 
 from cluster.trace import Appended, Event, RoleChanged
-from commands.campaign.reference.plan import EXACT, TIMING_MS, Plan
-from commands.campaign.shrink.recorded_schedule import schedule_of
+from commands.campaign.reference.plan import TIMING_MS, Plan
+from commands.campaign.reference.recorded_run import schedule_of
 from harness.generator import SECOND_NS, refused_without_leader
 from harness.history.faults import healing_position
 from harness.history.operation import NEMESIS, Operation
 from harness.history.paired import other_ends
 from harness.scenario import FaultEntry, InOrder, OnEvent, Scenario
 from nemesis.reference.crash_replay import STRIKE_WAIT_NS
-from workloads.exact import ExactStep
+from workloads.exact import EXACT, ExactStep
 
 ARMING_S = 0.2
 """Seconds from the beginning of a fault until its crash point is armed, or its link cut, in a world

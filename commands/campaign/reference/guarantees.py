@@ -12,11 +12,12 @@ from typing import Final
 import msgspec
 
 from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import ALWAYS, EXACT, make_plan
+from commands.campaign.reference.plan import ALWAYS, make_plan
 from commands.campaign.reference.world_abilities import ON_THIS_MACHINE
 from commands.campaign.run.outcome import Finished
 from harness.run_result import RunResult
 from harness.scenario import Scenario
+from workloads.exact import EXACT
 
 _WORKLOAD: Final = "registry"
 

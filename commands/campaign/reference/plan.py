@@ -38,7 +38,7 @@ from harness.errors import UserMistake
 from harness.generator import NOTHING, SECOND_NS, Generatorish, limit, phases, time_limit
 from harness.runner.client import NO_CLIENT
 from harness.runner.test import Workload, triggers_of
-from harness.scenario import PROFILE, REFERENCE, Scenario
+from harness.scenario import CRASH_REPLAY, PROFILE, REFERENCE, Scenario
 from nemesis.aim import aimed
 from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, strikes_of
 from nemesis.episodes.reference_schedule import MADE_OF
@@ -50,22 +50,14 @@ from nemesis.reference.membership import SPARES, MembershipNemesis
 from nemesis.reference.snapshot import SnapshotNemesis
 from nemesis.trigger_validation import points_to_watch
 from workloads.catalogue import WORKLOADS
-from workloads.exact import continued, exact_load
+from workloads.exact import CLOSING, EXACT, continued, exact_load
 
 _MS = 1_000_000
 MODES = ("data", "data", "data", "every", "snapshot")
 """Replay modes, repeated by how often they are drawn; `data` is the default of a node."""
 
-EXACT = "exact_operations"
-"""The option that replaces a workload's load and final reads with listed operations
-(`workloads.exact`).
-"""
-CLOSING = "closing_operations"
-"""The option that lets so many operations of the workload's own load follow the listed ones, and
-then its final operations.
-"""
 
-ALWAYS = "crash-replay"
+ALWAYS = CRASH_REPLAY
 """Takes part in every run whose candidates include it."""
 TIMING_MS = {"sim": (300, 60), "local": (1000, 100), "docker": (1000, 100), "ssh": (1000, 100)}
 """World -> election timeout and heartbeat interval in milliseconds. Real disks have slow fsyncs."""

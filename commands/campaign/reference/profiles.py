@@ -17,12 +17,12 @@ import msgspec
 
 from cluster.reference.node.crash_points import VERSION_POINTS
 from cluster.worlds.tape import Stream
-from commands.campaign.reference.plan import EXACT
 from commands.campaign.seeds.settings import draw_fields, draw_options, pick
 from harness.scenario import NO_NEMESIS, PROFILE, SURVIVABLE, After, At, FaultEntry, Scenario
 from nemesis.episodes.schedule import EPISODES
 from nemesis.episodes.steps import EPISODE, points_matching
 from workloads.catalogue import WORKLOADS
+from workloads.exact import EXACT
 
 Changes = dict[str, Any]
 """Fields of a scenario; `options` are added to its own."""

@@ -13,8 +13,8 @@ from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.real_time.log_watch import LogWatch
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.real_worlds import make_world
 from commands.campaign.run.outcome import Finished, final_state, judge_run
-from commands.campaign.run.places import make_world
 from commands.campaign.run.world_errors import world_errors
 from harness.checkers.reference.raft.invariants import RaftChecker
 from harness.generator import SECOND_NS

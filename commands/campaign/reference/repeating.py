@@ -5,17 +5,23 @@ from __future__ import annotations
 from typing import Any, Final
 
 from commands.campaign.reference.event_order import scenario_by_events
+from commands.campaign.reference.recorded_run import recorded_plan
 from commands.campaign.reference.shrink.exact import shrink
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.repeating.interface import Conclusion, Job, Repeating
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.replay import chosen_cause, recorded_plan, replay
+from commands.campaign.run.replay import chosen_cause, replay
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from harness.errors import UserMistake
-from harness.scenario import Scenario
+from harness.scenario import Known, Scenario
 from harness.store import RunFolder
 
 SHRINK_BUDGET_S: Final = 60.0
+
+
+def replay_run(folder: RunFolder, known: Known) -> dict[str, Any]:
+    """Simulate a stored run of the reference cluster again, and compare the two; see `replay`."""
+    return replay(folder, known, simulate)
 
 
 class ReferenceRepeating(Repeating):

@@ -18,16 +18,12 @@ from commands.campaign.reference.world_abilities import (
     supported_faults,
 )
 from commands.campaign.run.options import check_options
-from commands.campaign.run.world_errors import world_errors
+from commands.campaign.run.world_errors import UnsupportedByWorld, world_errors
 from harness.errors import UserMistake
 from harness.scenario import Scenario, workloads_in
 from workloads.antithesis import TEST_COMMANDS
 from workloads.catalogue import WORKLOADS
 from workloads.listed_values import check_listed_values
-
-
-class UnsupportedByWorld(UserMistake):
-    """The scenario needs something that its world does not support."""
 
 
 def check_requirements(scenario: Scenario) -> None:

@@ -1,11 +1,11 @@
 """Draw the configuration of each seed of a wide search: every setting that the user did not choose.
 
 A plan draws the mix of faults, snapshot frequency, replay mode and the workload's mix
-(`commands.campaign.reference.plan`). A wide search draws before that: the number of nodes and clients,
-the rate, election timeouts, message loss, and the faults. These are either all that a cluster must
-survive, of which the plan takes some, or a *storm* of one or two kinds several times a second. Many
-bugs show only in extreme configurations (*swarm testing*, Groce et al. 2012): forgotten votes stay
-unnoticed until nodes are killed as often as they campaign.
+(`commands.campaign.reference.plan`). A wide search draws before that: the number of nodes and
+clients, the rate, election timeouts, message loss, and the faults. These are either all that a
+cluster must survive, of which the plan takes some, or a *storm* of one or two kinds several times a
+second. Many bugs show only in extreme configurations (*swarm testing*, Groce et al. 2012):
+forgotten votes stay unnoticed until nodes are killed as often as they campaign.
 """
 
 from __future__ import annotations

@@ -10,8 +10,8 @@ import msgspec
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.project.copies import ProgramCopy
-from commands.campaign.reference.shrink.exact import describe_shrunk
 from commands.campaign.shrink.result_folder import ShrunkFolder
+from commands.campaign.shrink.wording import describe_shrunk
 from harness.errors import UserMistake
 from harness.run_result import RunResult
 from harness.scenario import Known, Scenario

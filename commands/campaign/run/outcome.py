@@ -173,3 +173,10 @@ def _write_history(history: Sequence[Operation], file: BinaryIO) -> None:
     for operation in history:
         journal.record(operation, operation.time_ns)
     journal.close()
+
+
+def fact_total(value: Any) -> int:
+    """Return a fact as a number; a table counts as its sum."""
+    if isinstance(value, dict):
+        return sum(fact_total(entry) for entry in value.values())
+    return int(value) if isinstance(value, int) else 0

@@ -7,10 +7,10 @@ run begins, with its remedy; `reprise doctor` reports the same.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
-from contextlib import closing
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -29,20 +29,16 @@ from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.hosts.ssh.agent_pool import examine, link_fault_obstacle
 from cluster.worlds.hosts.ssh.system_hosts import RemoteHosts
 from cluster.worlds.platforms import require_linux
-from cluster.worlds.reference.docker.image import node_image
-from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
-from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
-from cluster.worlds.reference.processes.world import ProcessWorld
-from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 from cluster.worlds.system.hosts import SystemHosts
-from commands.campaign.reference.guarantees import prefers_mounted_disks
-from commands.campaign.reference.plan import Plan
 from commands.campaign.run.cleanup import clean_up_killed_runs
 from commands.campaign.run.images import files_of, image_sources
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.world_errors import world_errors
 from harness.errors import UserMistake
 from harness.scenario import Scenario
+
+if TYPE_CHECKING:
+    from docker import DockerClient
 
 PORT_MAX = 65535
 
@@ -75,8 +71,6 @@ class Place(msgspec.Struct, frozen=True):
     nodes_are: str
     """What its nodes are, in the plural."""
     prepare: Callable[[Needs, SshAccess, Say], object]
-    make: Callable[[Plan, Path, SshAccess, dict[str, Any]], ProcessWorld]
-    """Makes a world of nodes of the reference cluster."""
     make_hosts: Callable[[Scenario, System, Path, SshAccess, Mapping[str, Any]], SystemHosts]
     """Makes hosts that run any program."""
     makes_containers: bool = False
@@ -94,26 +88,6 @@ def prepare_place(world: str, needs: Needs, say: Say, reach: SshAccess | None = 
         place.prepare(needs, reach or reach_from_environment(os.environ), say)
         for line in clean_up_killed_runs(containers=place.makes_containers):
             say(line)
-
-
-def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> ProcessWorld:
-    """Return a world for `plan` with its files in `directory`; nothing is started. Raises
-    WorldFailed.
-    """
-    scenario = plan.scenario
-    compat = scenario.compat if plan.node.encryption else ""
-    options: dict[str, Any] = {
-        "power_disk": scenario.options.get("disk") == "mounted",
-        "wall_clocks": "realtime" in plan.needs,
-    }
-    if prefers_mounted_disks(scenario):
-        options["try_power_disk"] = True
-    if plan.surroundings.kek:
-        options["kek"] = plan.surroundings.kek
-    if scenario.bug or compat:
-        options["parts"] = ("cluster.reference.bugs.catalogue", "node_parts", scenario.bug, compat)
-    reach = reach or reach_from_environment(os.environ)
-    return PLACES[scenario.world].make(plan, directory, reach, options)
 
 
 def make_hosts(
@@ -136,16 +110,17 @@ def prepared_image_ids() -> dict[str, str]:
     return dict(_image_ids)
 
 
-def prepared_image(say: Say, source: ImageSource | None = None) -> str:
-    """Return the tag of the image from `source`, by default the image of the reference cluster;
-    build it if it is missing or outdated. Raises WorldMissing and WorldFailed.
-    """
+@contextmanager
+def image_builder() -> Iterator[tuple[DockerClient, str]]:
+    """Yield a client of this machine's Docker daemon, and the base image if the user names one."""
     require_host()
     with closing(connect()) as client:
         require_daemon_here(client)
-        base = os.environ.get("REPRISE_BASE_IMAGE", "")
-        if source is None:
-            return node_image(client, base, say)
+        yield client, os.environ.get("REPRISE_BASE_IMAGE", "")
+
+
+def _prepared_image(say: Say, source: ImageSource) -> str:
+    with image_builder() as (client, base):
         _images[source] = system_image(client, source, base, say)
         name = source.image or source.dockerfile or source.install
         _image_ids[f"image {name}"] = str(client.images.get(_images[source]).id)
@@ -153,9 +128,11 @@ def prepared_image(say: Say, source: ImageSource | None = None) -> str:
 
 
 def prepare_images(scenario: Scenario, system: System, say: Say) -> None:
-    """Do what `prepared_image` does, for all services of `system`."""
+    """Build the images of `system` that are missing or outdated. Raises WorldMissing and
+    WorldFailed.
+    """
     for source in dict.fromkeys(image_sources(scenario, system).values()):
-        prepared_image(say, source)
+        _prepared_image(say, source)
 
 
 def reach_from_environment(environment: Mapping[str, str]) -> SshAccess:
@@ -174,21 +151,6 @@ def reach_from_environment(environment: Mapping[str, str]) -> SshAccess:
     )
 
 
-def _local(plan: Plan, directory: Path, _reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
-    options = LocalOptions(**given)
-    return LocalWorld(plan.test.nodes, directory=directory, config=plan.node, options=options)
-
-
-def _docker(plan: Plan, directory: Path, _reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
-    options = DockerOptions(image=prepared_image(ignore), seed=plan.scenario.seed, **given)
-    return DockerWorld(plan.test.nodes, directory=directory, config=plan.node, options=options)
-
-
-def _ssh(plan: Plan, directory: Path, reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
-    options = SshOptions(reach=reach, seed=plan.scenario.seed, **given)
-    return SshWorld(plan.test.nodes, directory=directory, config=plan.node, options=options)
-
-
 def _namespaces(
     scenario: Scenario,
     system: System,
@@ -204,7 +166,7 @@ def _containers(
     scenario: Scenario, system: System, directory: Path, _reach: SshAccess, given: Mapping[str, Any]
 ) -> SystemHosts:
     images = {
-        service: _images.get(source) or prepared_image(ignore, source)
+        service: _images.get(source) or _prepared_image(ignore, source)
         for service, source in image_sources(scenario, system).items()
     }
     return ContainerHosts(
@@ -275,13 +237,7 @@ def _check_hosts(needs: Needs, reach: SshAccess, say: Say) -> None:
 
 
 PLACES: dict[str, Place] = {
-    "local": Place("real processes", _prepare_local, _local, _namespaces),
-    "docker": Place(
-        "containers",
-        _prepare_docker,
-        _docker,
-        _containers,
-        makes_containers=True,
-    ),
-    "ssh": Place("hosts", _check_hosts, _ssh, _remote_hosts),
+    "local": Place("real processes", _prepare_local, _namespaces),
+    "docker": Place("containers", _prepare_docker, _containers, makes_containers=True),
+    "ssh": Place("hosts", _check_hosts, _remote_hosts),
 }

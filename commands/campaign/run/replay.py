@@ -9,11 +9,8 @@ from typing import Any
 import msgspec
 
 from cluster.command_name import CALLED
-from cluster.worlds.tape import Tape
 from commands.campaign.project.copies import ProgramCopy, listed
 from commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
-from commands.campaign.reference.plan import Plan, make_plan
-from commands.campaign.reference.simulation import simulate
 from commands.campaign.run.outcome import Finished
 from harness.checkers.checker import verdict_word
 from harness.errors import UserMistake
@@ -22,7 +19,7 @@ from harness.records.failure_cause import (
     causes_of,
     other_causes,
 )
-from harness.scenario import Known, Scenario, load_scenario
+from harness.scenario import Known, load_scenario
 from harness.store import NotARunFolder, RunFolder
 
 
@@ -58,15 +55,10 @@ def failure_of(
     raise error(f"{run.path}: the run is {verdict}; there is no failure to {purpose}")
 
 
-def recorded_plan(run: RunFolder, scenario: Scenario) -> Plan:
-    """Return the plan that a stored run of the reference cluster drew from `scenario`."""
-    return make_plan(scenario, Tape(scenario.seed, run.read_tape() if scenario.simulated else None))
-
-
 def replay(
     folder: RunFolder,
     known: Known,
-    simulate: Callable[..., Finished] = simulate,
+    simulate: Callable[..., Finished],
     copy: ProgramCopy | None = None,
     signature: str = "",
 ) -> dict[str, Any]:

@@ -9,7 +9,6 @@ import msgspec
 
 from cluster.command_name import REPRISE
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.reference.differing_rows import with_differing_rows
 from commands.campaign.run.outcome import Finished, store_run
 from harness.run_result import Summary
 from harness.scenario import Scenario
@@ -48,7 +47,6 @@ def store_finished(
     finished: Finished, folder: RunFolder, reach: SshAccess | None = None
 ) -> Summary:
     """Write the run to `folder`, with the command that repeats it, and return its summary."""
-    finished = with_differing_rows(finished)
     command = command_of(
         finished.scenario,
         folder,

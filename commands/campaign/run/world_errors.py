@@ -11,6 +11,10 @@ from harness.errors import RunFailed, UserMistake
 BEFORE_REMEDY = "; try: "
 
 
+class UnsupportedByWorld(UserMistake):
+    """The scenario needs something that its world does not support."""
+
+
 class WorldRefused(UserMistake):
     """This machine cannot run one world; `refusals` looks for another."""
 

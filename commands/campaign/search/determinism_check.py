@@ -1,67 +1,19 @@
-"""Check that a run depends on its seed only: carry out some runs twice, and find where they differ.
-
-If the fingerprints differ, the run is carried out once more and *watched*: every random draw and
-every trace event is a step with its place in the code, compared with the first run. The first step
-that differs shows the defect: code there, or code that led there, depends on something that is not
-on the tape, such as a clock, an address, the order of a set, or the remains of an earlier run. A
-watched run costs several times a plain one, so only these runs are watched.
-"""
+"""Check that a run depends on its seed only: carry out some runs twice, and compare them."""
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Callable, Mapping, Sequence
-from pathlib import Path
-from types import FrameType
-from typing import Final
+from collections.abc import Callable
 
-import msgspec
-
-from cluster.trace import Event
-from cluster.worlds.tape import Stream, Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
 from commands.campaign.run.outcome import Finished
 from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.subjects.catalogue import subject_of
 from harness.errors import RunFailed
-from harness.history.operation import Operation
-
-WATCHED_MAX: Final = 3
-"""How often a run is watched: the first ones may by chance equal the run that it is
-compared with.
-"""
-
-_ROOT: Final = Path(__file__).resolve().parents[3]
-
-_PASSED_THROUGH: Final = (
-    "cluster/worlds/tape.py",
-    "cluster/worlds/reference/simulator/recorder.py",
-    "commands/campaign/search/determinism_check.py",
-)
-"""Files that pass draws and events on; the caller of their code is the place that matters."""
 
 
 class NotDeterministic(RunFailed):
     """The same seed gave two different runs. No result of the simulator can be trusted until this
     is fixed.
     """
-
-
-class Step(msgspec.Struct, frozen=True):
-    """One step of a watched run: a draw from `stream`, or an event of the trace (`stream` is
-    empty).
-
-    `where` is the code that caused it, as ``file:line in function``.
-    """
-
-    stream: str
-    value: int | Event
-    where: str
-
-    @property
-    def words(self) -> str:
-        return f"{self.stream} drew {self.value}" if self.stream else _event_words(self.value)
 
 
 def is_checked(share: float, first: int = 0) -> Callable[[int], bool]:
@@ -88,94 +40,6 @@ def check_determinism(
     if before == now:
         return again
     problem = f"seed {attempt.scenario.seed} ran twice and gave {before} and {now}"
-    if call := subject_of(attempt.scenario.system).searching.first_different_call(attempt.scenario):
-        raise NotDeterministic(f"{problem}; {call}")
-    for _ in range(WATCHED_MAX):
-        difference = first_difference(attempt, first)
-        if difference is not None:
-            raise NotDeterministic(f"{problem}; {difference}")
-    raise NotDeterministic(f"{problem}; repeated {WATCHED_MAX} more times, it gave the first")
-
-
-def first_difference(attempt: Attempt, first: Finished) -> str | None:
-    """Watch `attempt` and return where it differs from the run `first`, None if it does not."""
-    again, steps = watched(attempt)
-    left = {name: iter(drawn) for name, drawn in first.draws.items()}
-    events = iter(first.trace)
-    for number, step in enumerate(steps):
-        before = next(left.get(step.stream, iter(())) if step.stream else events, None)
-        if before != step.value:
-            expected = Step(step.stream, before, "").words if before is not None else "nothing more"
-            return f"they differ at step {number}, {step.where}: {step.words}; before: {expected}"
-    missing = next(events, None)
-    if missing is not None:
-        return f"they differ at the end: there is no further event; before: {_event_words(missing)}"
-    if again.results.fingerprint == first.results.fingerprint:
-        return None
-    for operation, other in zip(again.history, first.history, strict=False):
-        if operation != other:
-            return (
-                "draws and trace are the same, operations differ: "
-                f"{_words(operation)}; before: {_words(other)}"
-            )
-    return "draws, trace and operations are the same, but messages arrive at different times"
-
-
-def watched(attempt: Attempt) -> tuple[Finished, list[Step]]:
-    """Carry out `attempt` and return the run with its steps."""
-    steps: list[Step] = []
-    tape = _WatchedTape(steps, attempt.scenario.seed, attempt.recorded)
-
-    def observe(event: Event) -> None:
-        steps.append(Step("", event, _where(sys._getframe(1))))  # noqa: SLF001 - the caller is recorded
-
-    plan = make_plan(attempt.scenario, tape)
-    finished = simulate_plan(plan, tape, observers=(observe,))
-    return finished, steps
-
-
-class _WatchedTape(Tape):
-    """A tape that records where each draw comes from."""
-
-    def __init__(self, steps: list[Step], seed: int, recorded: Mapping[str, Sequence[int]]) -> None:
-        super().__init__(seed, recorded)
-        self._steps = steps
-
-    def make_stream(self, name: str, recorded: Sequence[int]) -> Stream:
-        return _WatchedStream(self._steps, name, self.seed, recorded)
-
-
-class _WatchedStream(Stream):
-    """A stream that records each draw as a step."""
-
-    __slots__ = ("_steps",)
-
-    def __init__(self, steps: list[Step], name: str, seed: int, recorded: Sequence[int]) -> None:
-        super().__init__(name, seed, recorded)
-        self._steps = steps
-
-    def below(self, bound: int) -> int:
-        value = super().below(bound)
-        where = _where(sys._getframe(1))  # noqa: SLF001 - the caller is recorded
-        self._steps.append(Step(self.name, value, where))
-        return value
-
-
-def _where(frame: FrameType | None) -> str:
-    """Return the innermost place in the code of Reprise at or above `frame`."""
-    while frame is not None:
-        path = Path(frame.f_code.co_filename)
-        if path.is_relative_to(_ROOT):
-            name = path.relative_to(_ROOT).as_posix()
-            if name not in _PASSED_THROUGH:
-                return f"{name}:{frame.f_lineno} in {frame.f_code.co_name}"
-        frame = frame.f_back
-    return ""
-
-
-def _event_words(event: object) -> str:
-    return f"the event {event}"
-
-
-def _words(operation: Operation) -> str:
-    return msgspec.json.encode(operation).decode()
+    searching = subject_of(attempt.scenario.system).searching
+    difference = searching.first_difference(attempt.scenario, attempt.recorded, first)
+    raise NotDeterministic(f"{problem}; {difference}")

@@ -15,9 +15,9 @@ from typing import Any
 import msgspec
 
 from cluster.old_fields import OldFields
-from commands.campaign.reference.guarantees import needed_guarantees
 from commands.campaign.run.executor import Workers, executor_for
 from commands.campaign.run.interrupts import deferring_interrupts
+from commands.campaign.run.outcome import fact_total
 from commands.campaign.run.places import Say, ignore
 from commands.campaign.search.accounts import accepted_in, causes_in
 from commands.campaign.search.attempt import Attempt
@@ -27,7 +27,7 @@ from commands.campaign.search.planner import PLAIN, Planner, SearchMode
 from commands.campaign.search.recorder import Recorder
 from commands.campaign.search.run_record import COUNTED, RunRecord
 from commands.campaign.search.runner import Runner
-from commands.campaign.search.verdict import Demands, fact_total, judge_search, summed_facts
+from commands.campaign.search.verdict import Demands, judge_search, summed_facts
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.observation import OF_EARLY_CHECKS
 from harness.checkers.checker import Valid
@@ -127,7 +127,7 @@ def search(
     executor = executor_for(
         jobs,
         workers,
-        preload=[__name__]
+        preload=[__name__, type(subject_of(scenario.system)).__module__]
         if scenario.simulated
         else [__name__, "commands.public_api", *OF_EARLY_CHECKS],
         reuse=scenario.simulated,
@@ -154,7 +154,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
         untested_workloads=planner.untested_workloads(),
         kinds_of_fault=searching.kinds_of_fault(scenario, profiles=mode.profiles),
         facts=searching.needed_facts(scenario, len(seeds)),
-        guarantees=needed_guarantees(scenario) if mode.needs_all_guarantees else {},
+        guarantees=searching.needed_guarantees(scenario) if mode.needs_all_guarantees else {},
     )
     verdict = judge_search([*seeds, *recorder.others], demands, wall_s)
     seeds_with: Counter[str] = Counter()

@@ -1,8 +1,9 @@
 """Decide what a search runs next. Pure.
 
 Run number n has the scenario's seed plus n. A *wide* search also draws the settings that nobody
-chose (`commands.campaign.reference.swarm_config`); a *steered* one repeats and varies runs with rare
-situations (`commands.campaign.search.steering`), and its attempts depend on its first seed only.
+chose (`commands.campaign.reference.swarm_config`); a *steered* one repeats and varies runs with
+rare situations (`commands.campaign.search.steering`), and its attempts depend on its first seed
+only.
 """
 
 from __future__ import annotations
@@ -36,10 +37,10 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
     """How a search chooses and checks its runs.
 
     `chosen` are the fields of the scenario that the user set; a `wide` search draws the others.
-    With `profiles` each seed draws one of `commands.campaign.reference.profiles`, unless the scenario
-    names its faults. `self_check` is the fraction of runs that are carried out twice. Seeds take
-    turns at the `workloads`, if there are any, in place of the scenario's. For `is_long` see
-    `Place`.
+    With `profiles` each seed draws one of `commands.campaign.reference.profiles`, unless the
+    scenario names its faults. `self_check` is the fraction of runs that are carried out twice.
+    Seeds take turns at the `workloads`, if there are any, in place of the scenario's. For `is_long`
+    see `Place`.
     """
 
     steered: bool = False

@@ -13,7 +13,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from commands.campaign.reference.guarantees import GUARANTEES
 from commands.campaign.run.places import Say
 from commands.campaign.search.accounts import group_of, is_stuck
 from commands.campaign.search.attempt import Attempt
@@ -28,7 +27,7 @@ from commands.campaign.search.run_record import (
     RunRecord,
 )
 from commands.campaign.search.runner import Runner
-from commands.campaign.search.verdict import fact_total
+from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
 from harness.checkers.invariant_names import named_cause
 from harness.records.cause_groups import CAUSES_KEPT_MAX
@@ -49,6 +48,7 @@ class Recorder:
     ) -> None:
         self._planner, self._runner, self._keep = planner, runner, keep
         self._on_record, self._say = on_record, say
+        self._searching = subject_of(planner.scenario.system).searching
         self._is_simulated = planner.scenario.simulated
         self.seeds: list[RunRecord] = []
         self.others: list[RunRecord] = []
@@ -188,17 +188,14 @@ class Recorder:
 
     def _is_better_example(self, record: RunRecord) -> bool:
         best = self.valid_example
-        return not self._is_simulated or best is None or _interest(record) > _interest(best)
+        return (
+            not self._is_simulated or best is None or self._interest(record) > self._interest(best)
+        )
+
+    def _interest(self, record: RunRecord) -> tuple[int, ...]:
+        """Prefer a fresh run, which its seed alone repeats, then one that has exercised much."""
+        return (record.how == "fresh", *self._searching.exercised(record.facts))
 
 
 def _has_new_cause(record: RunRecord, known: set[str]) -> bool:
     return not known.issuperset(record.causes) and len(known) < CAUSES_KEPT_MAX
-
-
-def _interest(record: RunRecord) -> tuple[int, ...]:
-    """Prefer a fresh run, which its seed alone repeats, and then one that has exercised much."""
-    return (
-        record.how == "fresh",
-        sum(bool(record.facts.get(fact)) for fact in GUARANTEES),
-        fact_total(record.facts.get("replayed_registrations")),
-    )

@@ -128,7 +128,8 @@ class Runner(msgspec.Struct, frozen=True):
         is_slow = time.monotonic() - began_s >= _QUICK_S
         if self.store and (is_new or is_slow or finished.results.is_cut_off):
             with self._new_run(scenario) as folder:
-                result = result.with_record(run=store_finished(finished, folder).run)
+                stored = store_finished(subject.searching.explained(finished), folder)
+                result = result.with_record(run=stored.run)
         return finished, result
 
     def run_remotely(self, order: Order) -> AttemptResult | None:

@@ -11,12 +11,13 @@ from typing import Any, Final
 
 import msgspec
 
-from commands.campaign.reference.plan import ALWAYS
+from commands.campaign.run.outcome import fact_total
 from commands.campaign.search.accounts import is_stuck
 from commands.campaign.search.run_record import COUNTED, ERROR, NOT_STARTED, RunRecord
 from harness.checkers.checker import Valid
 from harness.checkers.run.crash_facts import KINDS_OF_FAULT, kinds_without_effect, struck_kinds
 from harness.checkers.run.episode_facts import LAST_EPISODE
+from harness.scenario import CRASH_REPLAY
 
 UNKNOWN_SHARE_MAX: Final = 0.01
 """Fraction of the seeds of a valid search that may prove nothing."""
@@ -90,7 +91,7 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
     if gaps := [words for fact, words in demands.guarantees.items() if not facts.get(fact)]:
         reasons.append(
             f"not exercised by any seed: {', '.join(gaps)}; "
-            f"give the search more time, or the nemesis {ALWAYS}"
+            f"give the search more time, or the nemesis {CRASH_REPLAY}"
         )
     if reasons:
         return SearchVerdict("unknown", reasons=reasons)
@@ -129,10 +130,3 @@ def sum_facts(total: dict[str, Any], facts: dict[str, Any]) -> None:
             sum_facts(total[name], value)
         elif isinstance(value, int | dict):
             total[name] = fact_total(total.get(name)) + fact_total(value)
-
-
-def fact_total(value: Any) -> int:
-    """Return a fact as a number; a table counts as its sum."""
-    if isinstance(value, dict):
-        return sum(fact_total(entry) for entry in value.values())
-    return int(value) if isinstance(value, int) else 0

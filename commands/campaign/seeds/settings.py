@@ -2,8 +2,8 @@
 extreme.
 
 What is not drawn here keeps the moderate values that every plan draws
-(`commands.campaign.reference.plan`). A seed has few extremes, so that they seldom keep each other from
-having an effect.
+(`commands.campaign.reference.plan`). A seed has few extremes, so that they seldom keep each other
+from having an effect.
 """
 
 from __future__ import annotations

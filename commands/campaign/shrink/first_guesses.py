@@ -10,7 +10,6 @@ from collections.abc import Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from commands.campaign.reference.plan import EXACT
 from commands.campaign.shrink.passes import from_time
 from commands.campaign.shrink.recorded_schedule import (
     RecordedSchedule,
@@ -30,7 +29,7 @@ from harness.run_result import RunResult
 from harness.scenario import NO_NEMESIS, Scenario
 from nemesis.episodes.fixed_waits import at_recorded_times
 from reports.finding_operations import named_operations
-from workloads.exact import ExactStep
+from workloads.exact import EXACT, ExactStep
 from workloads.smaller_loads import keys_of, loads_around, on_first_keys
 
 _MARGIN_S = 0.1

@@ -8,30 +8,18 @@ on the seed. Nothing is run here.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 import msgspec
 
-from commands.campaign.reference.plan import CLOSING, EXACT, Plan
 from harness.generator import SECOND_NS
-from harness.history.faults import healing_position, nemesis_invocations
+from harness.history.faults import healing_position
 from harness.history.operation import NEMESIS, Operation
-from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
-from nemesis.catalogue import OPERATIONS
-from workloads.exact import ExactStep, toml_value
+from harness.scenario import At, FaultEntry, Scenario
+from workloads.exact import EXACT, ExactStep, toml_value
 
-_MS = 1_000_000
 _AFTER_LAST_S = 1.0
 """Seconds between the last step and the end of the load, so that the last operations and faults
 complete.
-"""
-
-_LAST_READ = {"registry": "read-rows"}
-"""Workload with further operations after the final reads -> the last of these reads."""
-
-_OF_RANDOM_FAULTS = ("nemesis", "nemesis_interval_s", EXACT, CLOSING)
-"""Drawn values that are not options of a schedule: it has exact faults and lists its operations
-itself.
 """
 
 
@@ -50,37 +38,10 @@ class RecordedSchedule(msgspec.Struct, frozen=True, kw_only=True):
         return len(self.faults), len(self.steps), self.scenario.nodes
 
 
-def schedule_of(plan: Plan, history: Sequence[Operation]) -> RecordedSchedule:
-    """Return the schedule of a run of `plan` with this `history`.
-
-    Operations after the final reads (a poison entry) are not listed: they belong to the workload
-    and follow from its options.
-    """
-    scenario = plan.scenario
-    healed = healing_position(history)
-    last = _invoked(history[healed:])
-    if scenario.workload in _LAST_READ:
-        last = _until(last, _LAST_READ[scenario.workload])
-    origin_ns = last[0].time_ns if last else 0
-    steps = load_of(history, scenario.concurrency)
-    steps += [_step(operation, scenario.concurrency, origin_ns, last=True) for operation in last]
-    return RecordedSchedule(
-        scenario=_fixed_scenario(plan),
-        steps=tuple(steps),
-        faults=tuple(
-            [
-                _fault(history[position])
-                for position in nemesis_invocations(history[:healed])
-                if history[position].f in OPERATIONS
-            ]
-        ),
-    )
-
-
 def load_of(history: Sequence[Operation], threads: int) -> list[ExactStep]:
     """Return the operations that so many client `threads` began before the healing."""
-    load = _invoked(history[: healing_position(history)])
-    return [_step(operation, threads, 0, last=False) for operation in load]
+    load = client_invocations(history[: healing_position(history)])
+    return [step_of(operation, threads, 0, last=False) for operation in load]
 
 
 def scenario_of(schedule: RecordedSchedule) -> Scenario:
@@ -99,36 +60,13 @@ def scenario_of(schedule: RecordedSchedule) -> Scenario:
     )
 
 
-def _fixed_scenario(plan: Plan) -> Scenario:
-    """Return the plan's scenario for simulation, with all values that the plan drew."""
-    scenario, link = plan.scenario, plan.surroundings.link
-    spares = len(plan.test.nodes) - scenario.nodes
-    drawn = {name: value for name, value in plan.drawn.items() if name not in _OF_RANDOM_FAULTS}
-    return msgspec.structs.replace(
-        scenario,
-        world="sim",
-        nemesis=[NO_NEMESIS],
-        faults=[],
-        options={
-            **drawn,
-            "delay_min_ms": link.delay_min_ns // _MS,
-            "delay_max_ms": link.delay_max_ns // _MS,
-            **({"spares": spares} if spares else {}),
-        },
-    )
-
-
-def _invoked(history: Sequence[Operation]) -> list[Operation]:
+def client_invocations(history: Sequence[Operation]) -> list[Operation]:
+    """Return the events with which clients began their operations."""
     return [event for event in history if event.type == "invoke" and event.process != NEMESIS]
 
 
-def _until(operations: Sequence[Operation], f: str) -> list[Operation]:
-    """Return the operations up to the first with this `f`."""
-    names = [operation.f for operation in operations]
-    return list(operations[: names.index(f) + 1] if f in names else operations)
-
-
-def _step(operation: Operation, concurrency: int, origin_ns: int, *, last: bool) -> ExactStep:
+def step_of(operation: Operation, concurrency: int, origin_ns: int, *, last: bool) -> ExactStep:
+    """Return the step that repeats `operation`, with its time counted from `origin_ns`."""
     return ExactStep(
         f=operation.f,
         at_s=(operation.time_ns - origin_ns) / SECOND_NS,
@@ -136,13 +74,6 @@ def _step(operation: Operation, concurrency: int, origin_ns: int, *, last: bool)
         value=None if operation.value is None else toml_value(operation.value),
         last=last,
     )
-
-
-def _fault(operation: Operation) -> FaultEntry:
-    value: dict[str, Any] = dict(operation.value or {})
-    targets = value.pop("targets", [])
-    moment = At(time_s=operation.time_ns / SECOND_NS)
-    return FaultEntry(f=operation.f, when=moment, targets=list(targets), value=value)
 
 
 def moment_s(fault: FaultEntry) -> float:

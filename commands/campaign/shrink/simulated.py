@@ -19,7 +19,6 @@ from typing import Any, TypeVar
 import msgspec
 
 from commands.campaign.project.systems import load_system_of
-from commands.campaign.reference.shrink.exact import size_words
 from commands.campaign.run.cutting_off import give_up_at
 from commands.campaign.run.executor import Threads
 from commands.campaign.run.outcome import Finished
@@ -47,6 +46,7 @@ from commands.campaign.shrink.passes import (
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
+from commands.campaign.shrink.wording import size_words
 from commands.campaign.systems.recorded_faults import written_down
 from commands.campaign.systems.repeats import Failure
 from commands.campaign.systems.simulation import simulate_system

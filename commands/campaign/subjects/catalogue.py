@@ -1,11 +1,12 @@
 """Choose the `Subject` of a scenario: the one place that tells the reference cluster from
-a system.
+a system. The reference cluster is imported only for a scenario that tests it.
 """
 
 from __future__ import annotations
 
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from collections.abc import Set as AbstractSet
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +14,6 @@ import msgspec
 
 from commands.campaign.project.copies import stored_in_place
 from commands.campaign.subjects.interface import Subject
-from commands.campaign.subjects.reference.subject import USUAL, ReferenceCluster
 from commands.campaign.subjects.system import SystemUnderTest
 from commands.campaign.systems.execution import found_system
 from harness.scenario import REFERENCE, Scenario
@@ -21,13 +21,30 @@ from harness.store import RunFolder
 from harness.toml_reader import read_toml
 
 
-def subject_of(system: str | None, sizes: Mapping[str, Mapping[str, Any]] = USUAL) -> Subject:
-    """Return the subject for the key ``system`` of a scenario, None if it has none. Nothing is
-    loaded yet.
+class SeededBugs(AbstractSet[str]):
+    """The names of the bugs of the reference cluster, which is imported when they are read."""
 
-    `sizes` are the default sizes of the reference cluster by world.
+    def __iter__(self) -> Iterator[str]:
+        from cluster.reference.bugs.catalogue import CATALOGUE
+
+        return iter(CATALOGUE)
+
+    def __contains__(self, name: object) -> bool:
+        return name in iter(self)
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+
+def subject_of(system: str | None, sizes: Mapping[str, Mapping[str, Any]] | None = None) -> Subject:
+    """Return the subject for the key ``system`` of a scenario, None if it has none. A system is
+    not loaded yet.
+
+    `sizes` replace the default sizes of the reference cluster by world.
     """
     if system is None or system == REFERENCE:
+        from commands.campaign.subjects.reference.subject import ReferenceCluster
+
         return ReferenceCluster(sizes)
     return SystemUnderTest(system)
 

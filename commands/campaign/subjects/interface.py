@@ -37,6 +37,12 @@ class Subject(Protocol):
     def default_workload(self) -> str:
         """Return the workload of ``reprise run`` if the user names none."""
 
+    def as_main_job(self, scenario: Scenario, chosen: Mapping[str, Any]) -> Scenario:
+        """Return `scenario` with the defaults that go with `default_workload`; the fields `chosen`
+        by the user stay.
+        """
+        return scenario
+
     def usual_size(self, world: str, hosts: int = 0) -> Mapping[str, Any]:
         """Return the default nodes, clients, rate and time in `world`, which has so
         many `hosts`.
@@ -69,6 +75,10 @@ class Subject(Protocol):
         """Return whether this process must be root, at least in a user namespace, to run in
         `world`.
         """
+        return False
+
+    def prefers_mounted_disks(self, scenario: Scenario) -> bool:
+        """Return whether a run that could do without mounted disks takes them where it can."""
         return False
 
     def needs(self, scenario: Scenario, say: Say) -> Needs:

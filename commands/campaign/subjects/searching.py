@@ -62,7 +62,9 @@ class Searching(Protocol):
         recorded: Mapping[str, Sequence[int]] | None = None,
         interrupt: Callable[[], None] | None = None,
     ) -> Finished:
-        """Plan, simulate and judge one seed of a search, see `commands.campaign.reference.simulation`."""
+        """Plan, simulate and judge one seed of a search, see
+        `commands.campaign.reference.simulation`.
+        """
 
     def simulate_into(
         self,
@@ -72,13 +74,16 @@ class Searching(Protocol):
         interrupt: Callable[[], None] | None = None,
     ) -> Finished:
         """Like `simulate`, for a run that is stored in `folder`."""
-        return self.simulate(scenario, recorded=recorded, interrupt=interrupt)
+        return self.explained(self.simulate(scenario, recorded=recorded, interrupt=interrupt))
 
-    def first_different_call(self, scenario: Scenario) -> str:
-        """Simulate twice and say at which system call the runs differ; ``""``: it makes no such
-        calls.
-        """
-        return ""
+    def explained(self, finished: Finished) -> Finished:
+        """Return the run with those details of its findings that only a stored run is worth."""
+        return finished
+
+    def first_difference(
+        self, scenario: Scenario, recorded: Mapping[str, Sequence[int]], first: Finished
+    ) -> str:
+        """Simulate a seed that did not repeat its `first` run again, and say where runs differ."""
 
     def losses_that_matter(self, scenario: Scenario, run: RunFolder, until: float) -> str:
         """Say which losses of power losses the stored failure of `scenario` needs; ``""`` if that
@@ -91,6 +96,14 @@ class Searching(Protocol):
         seeds passes.
         """
         return {}
+
+    def needed_guarantees(self, scenario: Scenario) -> dict[str, str]:
+        """Return the guarantees that a long search must exercise, by the facts that show them."""
+        return {}
+
+    def exercised(self, facts: Mapping[str, Any]) -> tuple[int, ...]:
+        """Rank a valid run by how much it has exercised. A search shows the highest."""
+        return ()
 
     def system(self, scenario: Scenario) -> System | None:
         """Return the system with the options of `scenario`; None for the reference cluster."""

@@ -11,7 +11,6 @@ from cluster.systems.services import further_nodes, own_nodes, services_of
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System, changes_members
 from cluster.worlds.system.abilities import abilities
-from commands.campaign.reference.requirements import UnsupportedByWorld
 from commands.campaign.run.shared_plan import (
     exact_package,
     expand_groups,
@@ -20,6 +19,7 @@ from commands.campaign.run.shared_plan import (
     random_packages,
     with_ending,
 )
+from commands.campaign.run.world_errors import UnsupportedByWorld
 from commands.campaign.systems.services import at_services, last_episodes
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
 from harness.errors import UserMistake

@@ -10,10 +10,10 @@ from typing import Any, Final
 
 import msgspec
 
-from commands.campaign.reference.plan import EXACT
 from harness.history.joint import plain_name, qualified, workload_of
 from harness.scenario import Scenario, workloads_in
 from workloads.catalogue import WORKLOADS
+from workloads.exact import EXACT
 
 PROMISE: Final = "promise"
 """The option that checks something else than what the system promises."""

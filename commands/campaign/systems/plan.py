@@ -22,7 +22,6 @@ from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Tape
 from commands.campaign.project.extensions import is_file
 from commands.campaign.project.systems import name_of, with_options
-from commands.campaign.reference.plan import EXACT
 from commands.campaign.run.images import IMAGE_OPTIONS
 from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
 from commands.campaign.run.shared_plan import Planned, make_test
@@ -67,7 +66,7 @@ from nemesis.ready import ReadyNemesis
 from workloads.antithesis import TEST_COMMANDS
 from workloads.catalogue import WORKLOADS
 from workloads.command_order import listed_load
-from workloads.exact import exact_load
+from workloads.exact import EXACT, exact_load
 from workloads.joint import Part, joined, threads_each
 from workloads.listed_values import check_listed_values
 from workloads.on_systems import (

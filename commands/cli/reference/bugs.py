@@ -111,7 +111,7 @@ def score_bugs(
     """Search for every bug in simulation; exit with 1 if one is missed."""
     from commands.campaign.search.dask_pool import dask_pool
     from commands.campaign.search.reference.bug_score import score
-    from commands.cli.scenarios import USUAL
+    from commands.campaign.subjects.reference.subject import USUAL
 
     if seed and not blind:
         raise UserMistake("--seed is for --blind: the scenario of a bug has seeds of its own")

@@ -17,9 +17,9 @@ import reprise
 from commands.campaign import extras
 from commands.campaign.nightly.plan import PlanContext, load_plan
 from commands.campaign.project import extensions
+from commands.campaign.subjects.reference.subject import USUAL
 from commands.cli import main
 from commands.cli.options import known
-from commands.cli.scenarios import USUAL
 from harness.checkers.linearizable import compiled
 from harness.store import RunFolder
 from harness.user_files import load_module

@@ -10,8 +10,8 @@ import msgspec
 import pytest
 
 from commands.campaign.nightly.plan import PlanContext, load_plan
+from commands.campaign.subjects.reference.subject import USUAL
 from commands.cli.options import known
-from commands.cli.scenarios import USUAL
 from harness.errors import UserMistake
 
 EXAMPLES = Path(__file__).parents[3] / "examples"

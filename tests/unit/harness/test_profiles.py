@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import CLOSING, EXACT, make_plan
+from commands.campaign.reference.plan import make_plan
 from commands.campaign.reference.profiles import (
     KEY_PROFILES,
     PROFILES,
@@ -21,6 +21,7 @@ from commands.cli.options import _changes, known
 from harness.checkers.run.named_faults import NamedFaults
 from harness.scenario import PROFILE, Scenario, load_scenario
 from workloads.catalogue import ON_REFERENCE, WORKLOADS
+from workloads.exact import CLOSING, EXACT
 
 NO_SETTINGS = {EXACT, CLOSING, "operations", "disk", "stress_disks"}
 """Options that list operations, one that only real nodes have, and the main job's own mix.

@@ -12,9 +12,9 @@ import msgspec
 import pytest
 
 from commands.campaign.reference import simulation
+from commands.campaign.reference.repeating import replay_run
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.run.cutting_off import cutting_off
-from commands.campaign.run.replay import replay
 from commands.campaign.search import budget
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.determinism_check import NotDeterministic
@@ -100,7 +100,7 @@ def test_one_run_of_each_cause_is_kept_and_can_be_replayed(tmp_path: Path) -> No
     folders = [open_run(Path(group["run"])) for group in causes]
     kept = {run.path for run in Store(tmp_path).runs()}
     assert kept == {folder.path for folder in folders}
-    assert all(replay(folder, known())["identical"] for folder in folders)
+    assert all(replay_run(folder, known())["identical"] for folder in folders)
     coverage = read_coverage(open_run(Path(summary["run"])))
     assert coverage is not None
     assert sum(coverage.opened) == len(coverage.cells) == sum(summary["cells"].values())

@@ -12,13 +12,12 @@ from typing import Any
 import pytest
 
 from cluster.worlds.reference.simulator.network import Network
+from commands.campaign.reference.first_difference import first_difference, watched
 from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.search.determinism_check import (
     NotDeterministic,
     check_determinism,
-    first_difference,
     is_checked,
-    watched,
 )
 from commands.cli.error_handling import run_command
 from commands.cli.exit_codes import Exit

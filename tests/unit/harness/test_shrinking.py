@@ -12,11 +12,12 @@ import pytest
 
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.recorded_run import schedule_of
 from commands.campaign.reference.shrink.known_answers import KnownResults
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.shrink.minimiser import TryCandidates, minimise
 from commands.campaign.shrink.passes import fewer_nodes, plainer_faults
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
 from harness.history.operation import Operation
 from harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
 from harness.scenario import At, FaultEntry, Scenario

@@ -8,8 +8,9 @@ import pytest
 
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import INTERVALS_S, Plan, make_plan
-from commands.campaign.reference.requirements import UnsupportedByWorld, check_requirements
+from commands.campaign.reference.requirements import check_requirements
 from commands.campaign.reference.world_abilities import CAPABILITIES
+from commands.campaign.run.world_errors import UnsupportedByWorld
 from harness.scenario import Scenario
 from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES
 

@@ -7,9 +7,10 @@ from typing import Any
 import pytest
 
 from cluster.trace import Fault, Stopped
-from commands.campaign.reference.requirements import UnsupportedByWorld, check_requirements
+from commands.campaign.reference.requirements import check_requirements
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.run.outcome import Finished
+from commands.campaign.run.world_errors import UnsupportedByWorld
 from harness.checkers.checker import Run
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.errors import UserMistake

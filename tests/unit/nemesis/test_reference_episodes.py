@@ -11,8 +11,9 @@ import pytest
 from cluster.trace import HitPoint, Reconfigured, Truncated
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import make_plan
+from commands.campaign.reference.recorded_run import schedule_of
 from commands.campaign.reference.simulation import simulate
-from commands.campaign.shrink.recorded_schedule import scenario_of, schedule_of
+from commands.campaign.shrink.recorded_schedule import scenario_of
 from harness.errors import UserMistake
 from harness.scenario import At, FaultEntry, Scenario
 from nemesis.episodes.steps import check_steps

@@ -72,3 +72,9 @@ def test_the_page_shows_causes_and_loads_nothing_from_elsewhere() -> None:
 def test_a_search_without_failures_says_so() -> None:
     """No empty table."""
     assert "All runs were valid." in render_coverage_page(coverage(causes=[]))
+
+
+def test_the_page_of_a_system_has_no_crash_points_of_the_reference_cluster():
+    """It could never reach one of them."""
+    assert "Crash points" in render_coverage_page(coverage())
+    assert "Crash points" not in render_coverage_page(coverage(), of_system=True)

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from commands.campaign.nightly.plan import PlanContext, load_plan
+from commands.campaign.subjects.reference.subject import USUAL
 from commands.cli import main
 from commands.cli.options import known
-from commands.cli.scenarios import USUAL
 from harness.errors import UserMistake
 
 PLAN = """

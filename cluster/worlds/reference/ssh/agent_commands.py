@@ -11,7 +11,6 @@ import os
 import signal
 import socket
 import tarfile
-import time
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -22,15 +21,14 @@ from cluster.reference.node.process_config import ProcessConfig
 from cluster.worlds.disks.data_directories import DataDirectories
 from cluster.worlds.disks.directory_tree import DirectoryTree
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.ssh.abilities import missing_abilities
 from cluster.worlds.hosts.ssh.agent_messages import (
     FileChunk,
-    HostAbilities,
     NodeExit,
     OpenedNode,
     OpenOrder,
 )
 from cluster.worlds.hosts.ssh.file_follower import FileFollower
+from cluster.worlds.hosts.ssh.host_commands import HostCommands
 from cluster.worlds.hosts.ssh.node_commands import DISK, NodeCommands, Send, opened, repair_host
 from cluster.worlds.linux.archives import unpack
 from cluster.worlds.linux.control_group import ControlGroup
@@ -42,16 +40,14 @@ from cluster.worlds.reference.processes.host import Host
 from cluster.worlds.reference.processes.same_host import DisksAndClocks, SameHostOptions
 from cluster.worlds.world import DiskFault, FileDamage, Limits
 
-_REACH_TIMEOUT_S = 3.0
 
-
-class AgentCommands(NodeCommands):
+class AgentCommands(NodeCommands, HostCommands):
     """The commands for a node of the reference cluster, and those that examine the host."""
 
     NAMES = (
         *NodeCommands.NAMES,
-        *("examine", "reach", "read_clock", "stop_listening"),
-        *("dump", "lose_power", "signal", "start", "unpack"),
+        *HostCommands.NAMES,
+        *("dump", "lose_power", "signal", "start", "stop_listening", "unpack"),
         *("clock", "damage", "disk_fault", "disk_heal", "limit"),
     )
 
@@ -69,18 +65,6 @@ class AgentCommands(NodeCommands):
         self._mounted = False
 
     # -- before and after a run --------------------------------------------------------------------
-
-    async def read_clock(self) -> int:
-        """Return CLOCK_MONOTONIC of this host. Each call also renews the lease."""
-        return time.monotonic_ns()
-
-    async def examine(self) -> HostAbilities:
-        """Return what this host can do. Changes nothing, but may build a library."""
-        return HostAbilities(
-            boot=boot(),
-            client=os.environ.get("SSH_CONNECTION", "").partition(" ")[0],
-            missing=await asyncio.to_thread(missing_abilities),
-        )
 
     async def open(self, **order: Any) -> OpenedNode:
         """Undo what killed agents left, and make the node's folder and reserve its port."""
@@ -110,14 +94,6 @@ class AgentCommands(NodeCommands):
         self._group = ControlGroup(f"reprise_{self._rule_name}", changes)
         self._guard = Guard()
         return OpenedNode(home=str(self._folder), listen=self._host.address, pid=os.getpid())
-
-    async def reach(self, addresses: list[tuple[str, int]]) -> list[str]:
-        """Try to connect to `addresses`; return those that cannot be reached, with the reason.
-
-        Until the nodes start, their agents listen there.
-        """
-        problems = await asyncio.gather(*(_unreached(host, port) for host, port in addresses))
-        return [problem for problem in problems if problem]
 
     async def stop_listening(self) -> None:
         """Stop listening at the node's address.
@@ -213,16 +189,6 @@ class AgentCommands(NodeCommands):
             opened(self._surroundings).disks.of(self._node).power_on()
 
 
-def boot() -> str:
-    """Return an id of this machine's monotonic clock.
-
-    It consists of the boot id and the time namespace, if there is one.
-    """
-    namespace = Path("/proc/self/ns/time")
-    clocks = str(namespace.readlink()) if namespace.is_symlink() else ""
-    return Path("/proc/sys/kernel/random/boot_id").read_text().strip() + clocks
-
-
 def _bindable(address: str) -> str:
     """Return `address` if this host has it.
 
@@ -238,16 +204,6 @@ def _bindable(address: str) -> str:
 
 async def _close_connection(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     writer.close()
-
-
-async def _unreached(host: str, port: int) -> str:
-    try:
-        async with asyncio.timeout(_REACH_TIMEOUT_S):
-            _, writer = await asyncio.open_connection(host, port)
-    except (OSError, TimeoutError) as error:
-        return f"{host}:{port} ({str(error) or 'no answer'})"
-    writer.close()
-    return ""
 
 
 def _unpack(packed: Path, directory: Path) -> None:

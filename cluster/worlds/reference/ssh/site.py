@@ -38,10 +38,10 @@ from cluster.worlds.hosts.ssh.agent_pool import (
     open_agents,
 )
 from cluster.worlds.hosts.ssh.clock_alignment import HostClock, Translator
+from cluster.worlds.hosts.ssh.host_commands import boot
 from cluster.worlds.hosts.ssh.node_commands import DISK
 from cluster.worlds.reference.processes.host import AwaitedProcess, Host
 from cluster.worlds.reference.processes.host import ExitCallback as OnExit
-from cluster.worlds.reference.ssh.agent_commands import boot
 
 _LOG = "node.log"
 _TRACE = "trace.jsonl"

@@ -5,7 +5,8 @@ A run without crashes gives the *steps* of each node: the first passes of its cr
 order. A schedule crashes two nodes at one step each; crashed nodes are restarted five times a
 second. After the first crash the run differs from the one that gave the steps, so the second may
 never be reached; the result says how many schedules crashed both nodes. The seed decides what a
-power loss leaves on disk (`commands.campaign.reference.explore.disk_images` tries all possibilities).
+power loss leaves on disk (`commands.campaign.reference.explore.disk_images` tries all
+possibilities).
 
 Sources: Jackson's small scope hypothesis; B3 (OSDI 2018), which applies it to crashes.
 """

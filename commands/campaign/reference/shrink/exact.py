@@ -9,25 +9,26 @@ and compared with the closest passing run. An interrupted job continues at the n
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 from typing import Any
 
+from commands.campaign.reference.recorded_run import recorded_plan, schedule_of
 from commands.campaign.reference.shrink.candidates import Candidates, needs_bug
 from commands.campaign.reference.shrink.closest_passing_run import find_closest_passing_run
 from commands.campaign.reference.shrink.closing import closed
 from commands.campaign.reference.shrink.known_answers import KnownResults, code_version
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.replay import failure_of, recorded_plan
+from commands.campaign.run.replay import failure_of
 from commands.campaign.shrink.descent import CannotShrink, how_it_ends
 from commands.campaign.shrink.first_guesses import Clue, clue_of, guesses
 from commands.campaign.shrink.minimiser import minimise
 from commands.campaign.shrink.passes import with_seeds
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
-from harness.records.failure_cause import Cause
+from commands.campaign.shrink.wording import size_words
 from harness.records.shrunk import Shrunk
 from harness.scenario import Known, load_scenario
 from harness.store import RunFolder
@@ -138,37 +139,3 @@ def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:
         identical += simulate(finished.scenario).results.fingerprint == fingerprint
         done += 1
     return done, identical
-
-
-def size_words(size: tuple[int, int, int]) -> str:
-    """Return the numbers of faults, operations and nodes as text."""
-    faults, operations, nodes = size
-    return f"operations {operations}, faults {faults}, nodes {nodes}"
-
-
-def describe_shrunk(summary: Mapping[str, Any]) -> str:
-    """Return the summary of `shrink` as text."""
-    before = summary["before"]
-    if summary["complete"]:
-        end = "nothing more can be removed"
-    elif summary["interrupted"]:
-        end = "interrupted; run the command again to continue"
-    else:
-        end = "budget used up; run the command again to continue"
-    sizes = ", ".join(
-        f"{name} {summary[name]} (of {before[name]})" for name in ("operations", "faults", "nodes")
-    )
-    lines = [
-        Cause(**summary["cause"]).words,
-        f"  {sizes}; {end}",
-        f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",
-        *(
-            [f"  {summary['failed']} of {summary['runs']} seeds failed"]
-            if summary.get("runs")
-            else []
-        ),
-        f"  scenario: {summary['scenario']}",
-        f"  test:     {summary['test']}",
-        f"  page:     {summary['page']}",
-    ]
-    return "\n".join(lines)

@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from typing import Final
+from typing import Any, Final
 
 from cluster.worlds.tape import Tape
-from commands.campaign.reference.guarantees import needed_replays
-from commands.campaign.reference.plan import EXACT
+from commands.campaign.reference.differing_rows import with_differing_rows
+from commands.campaign.reference.first_difference import SeededRun, describe_difference
+from commands.campaign.reference.guarantees import GUARANTEES, needed_guarantees, needed_replays
 from commands.campaign.reference.profiles import draw_profile
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.reference.swarm_config import draw_configuration
 from commands.campaign.reference.world_abilities import named_nemeses
+from commands.campaign.run.outcome import Finished, fact_total
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.seeds.seed_plan import Place
 from commands.campaign.subjects.searching import Searching
 from harness.scenario import PROFILE, Scenario
 from workloads.catalogue import WORKLOADS
+from workloads.exact import EXACT
 
 MANY_SEEDS: Final = 20
 """From this number of seeds on, a search must have seen the facts that its workload needs
@@ -31,6 +34,8 @@ class ReferenceSearching(Searching):
     """See `Searching`."""
 
     simulate = staticmethod(simulate)
+    explained = staticmethod(with_differing_rows)
+    needed_guarantees = staticmethod(needed_guarantees)
 
     def can_search(self, world: str) -> bool:
         return world == "sim"
@@ -49,6 +54,15 @@ class ReferenceSearching(Searching):
         if wide:
             return draw_configuration(scenario, chosen, tape.stream("widths"))
         return draw_profile(scenario, chosen, tape.stream("profile"))
+
+    def first_difference(
+        self, scenario: Scenario, recorded: Mapping[str, Sequence[int]], first: Finished
+    ) -> str:
+        return describe_difference(SeededRun(scenario, recorded), first)
+
+    def exercised(self, facts: Mapping[str, Any]) -> tuple[int, ...]:
+        guarantees = sum(bool(facts.get(fact)) for fact in GUARANTEES)
+        return guarantees, fact_total(facts.get("replayed_registrations"))
 
     def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
         """Few seeds, and a scenario that chooses its own faults, need only what a single

@@ -10,14 +10,17 @@ from typing import Any, Final
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
-from commands.campaign.reference.guarantees import standing_alone, with_gaps
+from commands.campaign.reference.differing_rows import with_differing_rows
+from commands.campaign.reference.guarantees import prefers_mounted_disks, standing_alone, with_gaps
+from commands.campaign.reference.main_job import as_main_job
 from commands.campaign.reference.plan import make_plan
 from commands.campaign.reference.real_nodes import execute
+from commands.campaign.reference.real_worlds import prepared_image
 from commands.campaign.reference.repeating import ReferenceRepeating
 from commands.campaign.reference.requirements import check_requirements
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.places import PLACES, Needs, Say, prepared_image
+from commands.campaign.run.places import PLACES, Needs, Say
 from commands.campaign.subjects.interface import Subject
 from commands.campaign.subjects.reference.searching import ReferenceSearching
 from harness.scenario import Scenario
@@ -49,9 +52,11 @@ class ReferenceCluster(Subject):
     quick_seeds = True
     searching = ReferenceSearching()
     repeating = ReferenceRepeating()
+    as_main_job = staticmethod(as_main_job)
+    prefers_mounted_disks = staticmethod(prefers_mounted_disks)
 
-    def __init__(self, sizes: Mapping[str, Mapping[str, Any]]) -> None:
-        self._sizes = sizes
+    def __init__(self, sizes: Mapping[str, Mapping[str, Any]] | None = None) -> None:
+        self._sizes = USUAL if sizes is None else sizes
 
     def default_workload(self) -> str:
         return MAIN_WORKLOAD
@@ -86,4 +91,4 @@ class ReferenceCluster(Subject):
             return with_gaps(execute(scenario, folder, reach))
         finished = simulate(scenario)
         folder.begin()
-        return with_gaps(finished)
+        return with_gaps(with_differing_rows(finished))

@@ -357,7 +357,9 @@ def kv_requests(log: GroupLog) -> Iterator[tuple[int, KvRequest]]:
 
 
 def _as_in_history(request: KvRequest) -> KvRequest:
-    """Return the request with the values that the client has hidden (`harness.checkers.reference.run_keys`)."""
+    """Return the request with the values that the client has hidden
+    (`harness.checkers.reference.run_keys`).
+    """
     value, expected = revealed(request.value), revealed(request.expected)
     if value is request.value and expected is request.expected:
         return request

@@ -1,6 +1,7 @@
 """Decrypts the entries behind the raft cutover, so that checkers can read the whole log.
 
-The data keys are in the log itself, wrapped by the key of all test runs (`harness.checkers.reference.run_keys`).
+The data keys are in the log itself, wrapped by the key of all test runs
+(`harness.checkers.reference.run_keys`).
 """
 
 from collections.abc import Iterator

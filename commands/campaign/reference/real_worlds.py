@@ -1,0 +1,63 @@
+"""Make the world in which real nodes of the reference cluster run."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Any, Final
+
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.reference.docker.image import node_image
+from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
+from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
+from cluster.worlds.reference.processes.world import ProcessWorld
+from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
+from commands.campaign.reference.guarantees import prefers_mounted_disks
+from commands.campaign.reference.plan import Plan
+from commands.campaign.run.places import Say, ignore, image_builder, reach_from_environment
+
+
+def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> ProcessWorld:
+    """Return a world for `plan` with its files in `directory`; nothing is started. Raises
+    WorldFailed.
+    """
+    scenario = plan.scenario
+    compat = scenario.compat if plan.node.encryption else ""
+    options: dict[str, Any] = {
+        "power_disk": scenario.options.get("disk") == "mounted",
+        "wall_clocks": "realtime" in plan.needs,
+    }
+    if prefers_mounted_disks(scenario):
+        options["try_power_disk"] = True
+    if plan.surroundings.kek:
+        options["kek"] = plan.surroundings.kek
+    if scenario.bug or compat:
+        options["parts"] = ("cluster.reference.bugs.catalogue", "node_parts", scenario.bug, compat)
+    reach = reach or reach_from_environment(os.environ)
+    return _WORLDS[scenario.world](plan, directory, reach, options)
+
+
+def prepared_image(say: Say) -> str:
+    """Return the tag of the nodes' image; build it if it is missing or outdated. Raises
+    WorldMissing and WorldFailed.
+    """
+    with image_builder() as (client, base):
+        return node_image(client, base, say)
+
+
+def _local(plan: Plan, directory: Path, _reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
+    options = LocalOptions(**given)
+    return LocalWorld(plan.test.nodes, directory=directory, config=plan.node, options=options)
+
+
+def _docker(plan: Plan, directory: Path, _reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
+    options = DockerOptions(image=prepared_image(ignore), seed=plan.scenario.seed, **given)
+    return DockerWorld(plan.test.nodes, directory=directory, config=plan.node, options=options)
+
+
+def _ssh(plan: Plan, directory: Path, reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
+    options = SshOptions(reach=reach, seed=plan.scenario.seed, **given)
+    return SshWorld(plan.test.nodes, directory=directory, config=plan.node, options=options)
+
+
+_WORLDS: Final = {"local": _local, "docker": _docker, "ssh": _ssh}

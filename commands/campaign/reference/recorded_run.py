@@ -1,0 +1,100 @@
+"""The plan and the exact schedule of a recorded run of the reference cluster. Runs nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from cluster.worlds.tape import Tape
+from commands.campaign.reference.plan import Plan, make_plan
+from commands.campaign.shrink.recorded_schedule import (
+    RecordedSchedule,
+    client_invocations,
+    load_of,
+    step_of,
+)
+from harness.generator import SECOND_NS
+from harness.history.faults import healing_position, nemesis_invocations
+from harness.history.operation import Operation
+from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
+from harness.store import RunFolder
+from nemesis.catalogue import OPERATIONS
+from workloads.exact import CLOSING, EXACT
+
+_MS = 1_000_000
+
+
+_LAST_READ = {"registry": "read-rows"}
+"""Workload with further operations after the final reads -> the last of these reads."""
+
+
+_OF_RANDOM_FAULTS = ("nemesis", "nemesis_interval_s", EXACT, CLOSING)
+"""Drawn values that are not options of a schedule: it has exact faults and lists its operations
+itself.
+"""
+
+
+def recorded_plan(run: RunFolder, scenario: Scenario) -> Plan:
+    """Return the plan that a stored run of the reference cluster drew from `scenario`."""
+    return make_plan(scenario, Tape(scenario.seed, run.read_tape() if scenario.simulated else None))
+
+
+def schedule_of(plan: Plan, history: Sequence[Operation]) -> RecordedSchedule:
+    """Return the schedule of a run of `plan` with this `history`.
+
+    Operations after the final reads (a poison entry) are not listed: they belong to the workload
+    and follow from its options.
+    """
+    scenario = plan.scenario
+    healed = healing_position(history)
+    last = client_invocations(history[healed:])
+    if scenario.workload in _LAST_READ:
+        last = _until(last, _LAST_READ[scenario.workload])
+    origin_ns = last[0].time_ns if last else 0
+    steps = load_of(history, scenario.concurrency)
+    steps += [step_of(operation, scenario.concurrency, origin_ns, last=True) for operation in last]
+    return RecordedSchedule(
+        scenario=_fixed_scenario(plan),
+        steps=tuple(steps),
+        faults=tuple(
+            [
+                _fault(history[position])
+                for position in nemesis_invocations(history[:healed])
+                if history[position].f in OPERATIONS
+            ]
+        ),
+    )
+
+
+def _fixed_scenario(plan: Plan) -> Scenario:
+    """Return the plan's scenario for simulation, with all values that the plan drew."""
+    scenario, link = plan.scenario, plan.surroundings.link
+    spares = len(plan.test.nodes) - scenario.nodes
+    drawn = {name: value for name, value in plan.drawn.items() if name not in _OF_RANDOM_FAULTS}
+    return msgspec.structs.replace(
+        scenario,
+        world="sim",
+        nemesis=[NO_NEMESIS],
+        faults=[],
+        options={
+            **drawn,
+            "delay_min_ms": link.delay_min_ns // _MS,
+            "delay_max_ms": link.delay_max_ns // _MS,
+            **({"spares": spares} if spares else {}),
+        },
+    )
+
+
+def _until(operations: Sequence[Operation], f: str) -> list[Operation]:
+    """Return the operations up to the first with this `f`."""
+    names = [operation.f for operation in operations]
+    return list(operations[: names.index(f) + 1] if f in names else operations)
+
+
+def _fault(operation: Operation) -> FaultEntry:
+    value: dict[str, Any] = dict(operation.value or {})
+    targets = value.pop("targets", [])
+    moment = At(time_s=operation.time_ns / SECOND_NS)
+    return FaultEntry(f=operation.f, when=moment, targets=list(targets), value=value)

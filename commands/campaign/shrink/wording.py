@@ -1,0 +1,42 @@
+"""Progress and result of shrinking in simulation, as text."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from harness.records.failure_cause import Cause
+
+
+def size_words(size: tuple[int, int, int]) -> str:
+    """Return the numbers of faults, operations and nodes as text."""
+    faults, operations, nodes = size
+    return f"operations {operations}, faults {faults}, nodes {nodes}"
+
+
+def describe_shrunk(summary: Mapping[str, Any]) -> str:
+    """Return the summary of a shrunk run as text."""
+    before = summary["before"]
+    if summary["complete"]:
+        end = "nothing more can be removed"
+    elif summary["interrupted"]:
+        end = "interrupted; run the command again to continue"
+    else:
+        end = "budget used up; run the command again to continue"
+    sizes = ", ".join(
+        f"{name} {summary[name]} (of {before[name]})" for name in ("operations", "faults", "nodes")
+    )
+    lines = [
+        Cause(**summary["cause"]).words,
+        f"  {sizes}; {end}",
+        f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",
+        *(
+            [f"  {summary['failed']} of {summary['runs']} seeds failed"]
+            if summary.get("runs")
+            else []
+        ),
+        f"  scenario: {summary['scenario']}",
+        f"  test:     {summary['test']}",
+        f"  page:     {summary['page']}",
+    ]
+    return "\n".join(lines)
