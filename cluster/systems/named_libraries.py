@@ -117,7 +117,7 @@ def _named_files(text: str, folders: list[Path]) -> Iterator[Path]:
 
 
 def _text_of(file: Path) -> str:
-    with suppress(OSError):  # whoever runs the file reports that
+    with suppress(OSError):  # reported when the file is run
         if 0 < file.stat().st_size <= _SCRIPT_BYTES_MAX:  # pipes and files of /proc have no size
             return file.read_text(errors="replace").replace("\0", "")  # it may be UTF-16
     return ""

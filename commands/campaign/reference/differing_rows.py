@@ -46,25 +46,25 @@ def with_differing_rows(finished: Finished) -> Finished:
     Without such a finding, or if a second run does not reach both states, return it unchanged.
     """
     agreement = finished.results.checkers.get("agreement", CheckerResult())
-    found = next((one for one in agreement.evidence if "expected_hash" in one), None)
-    if found is None or not finished.scenario.simulated:
+    finding = next((first for first in agreement.evidence if "expected_hash" in first), None)
+    if finding is None or not finished.scenario.simulated:
         return finished
-    index = found["index"]
+    index = finding["index"]
     states = _states_at(index, finished)
-    expected = states.get(int(found["expected_hash"], 16))
-    actual = states.get(int(found["state_hash"], 16))
+    expected = states.get(int(finding["expected_hash"], 16))
+    actual = states.get(int(finding["state_hash"], 16))
     if expected is None or actual is None:
         return finished
-    log = committed_logs(finished.trace)[found["group"]]
+    log = committed_logs(finished.trace)[finding["group"]]
     differing = [
         key for key in sorted({**expected, **actual}) if expected.get(key) != actual.get(key)
     ]
     rows = [_row(key, expected.get(key), actual.get(key), log, index) for key in differing]
     rows.sort(key=lambda row: bool(row["session"]))
-    found |= {"rows": rows[:ROWS_MAX], "rows_differing": len(rows)}
+    finding |= {"rows": rows[:ROWS_MAX], "rows_differing": len(rows)}
     for copy in finished.results.evidence:
-        if copy.get("state_hash") == found["state_hash"] and copy.get("index") == index:
-            copy |= {"rows": found["rows"], "rows_differing": len(rows)}
+        if copy.get("state_hash") == finding["state_hash"] and copy.get("index") == index:
+            copy |= {"rows": finding["rows"], "rows_differing": len(rows)}
     return finished
 
 
@@ -169,7 +169,8 @@ def _writer(key: str, value: Any, log: GroupLog, index: int) -> int:
     entries = [
         at
         for at, request in kv_requests(log)
-        if at <= index and any(step == (key, one) for step in _writes(request) for one in wanted)
+        if at <= index
+        and any(step == (key, written) for step in _writes(request) for written in wanted)
     ]
     return max(entries, default=0)
 

@@ -137,7 +137,9 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
         node=node,
         parts=node_parts(scenario.bug, scenario.compat if entry.encryption else ""),
         surroundings=_links(draw, options, KEK if entry.encryption else b"", zeros=scenario.zeros),
-        needs=faults.needs.union(*[one.needs for one in random_packages(named or further, about)]),
+        needs=faults.needs.union(
+            *[package.needs for package in random_packages(named or further, about)]
+        ),
         drawn={
             "nemesis": list(names),
             **({"nemesis_interval_s": intervals_s} if intervals_s else {}),

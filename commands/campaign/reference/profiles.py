@@ -265,7 +265,7 @@ def draw_profile(scenario: Scenario, chosen: AbstractSet[str], draw: Stream) -> 
     profiles += VERSION_PROFILES if scenario.workload == "mvcc" else ()
     make = pick(draw, *[make for share, make in profiles for _ in range(share)])
     fields = {**draw_fields(draw, workload), "time_limit_s": SHORT_S}
-    named = {_name(one): one for _, one in profiles} | (
+    named = {_name(profile): profile for _, profile in profiles} | (
         _BY_NAME_ONLY if workload.encryption else {}
     )
     if scenario.options.get(PROFILE) in named:

@@ -110,8 +110,8 @@ def _log(log: Mapping[str, Any] | None) -> Iterator[str]:
     yield _line("log", held + after + torn)
     yield from _some(
         [
-            f"{one['index']:>6}  term {one['term']}  {one['kind']} {one['text']}".rstrip()
-            for one in entries
+            f"{entry['index']:>6}  term {entry['term']}  {entry['kind']} {entry['text']}".rstrip()
+            for entry in entries
         ],
         newest=True,
     )
@@ -123,7 +123,7 @@ def _skipped(entries: Any) -> Iterator[str]:
         yield _line("skipped", f"UNREADABLE: {entries['unreadable']}")
     elif entries:
         yield _line("skipped", f"{len(entries)} log entries")
-        yield from _some([f"{one['index']:>6}  {one['reason']}" for one in entries])
+        yield from _some([f"{entry['index']:>6}  {entry['reason']}" for entry in entries])
 
 
 def _snapshots(snapshots: Any) -> Iterator[str]:
@@ -133,10 +133,11 @@ def _snapshots(snapshots: Any) -> Iterator[str]:
     yield _line("snapshots", str(len(snapshots) or "none"))
     yield from _some(
         [
-            f"{one['index']:>6}  term {one['term']}, {one['rows']} rows, {one['bytes']} bytes"
-            if one["usable"]
-            else f"{one['index']:>6}  UNUSABLE: {one['why']}"
-            for one in snapshots
+            f"{snapshot['index']:>6}  term {snapshot['term']}, "
+            f"{snapshot['rows']} rows, {snapshot['bytes']} bytes"
+            if snapshot["usable"]
+            else f"{snapshot['index']:>6}  UNUSABLE: {snapshot['why']}"
+            for snapshot in snapshots
         ],
         newest=True,
     )

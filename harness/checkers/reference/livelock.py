@@ -16,5 +16,5 @@ class LivelockFound:
         self._what = what
 
     def check(self, run: Run) -> Verdict:
-        found = finding(self.name, "no-unexpected-failure", self._what, time_ns=self._at_ns)
-        return Verdict(valid=False, evidence=[found])
+        livelock = finding(self.name, "no-unexpected-failure", self._what, time_ns=self._at_ns)
+        return Verdict(valid=False, evidence=[livelock])

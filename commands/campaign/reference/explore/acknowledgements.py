@@ -1,8 +1,8 @@
-"""Record what each node has promised to others, from its messages and its trace events.
+"""Record what each node has acknowledged to others, from its messages and its trace events.
 
-A message that promises something (a vote, an acknowledgement) counts from the moment it is sent,
+A message that others rely on (a vote, an acknowledgement) counts from the moment it is sent,
 whether or not the node has written anything. `harness.checkers.reference.durability.disk_images`
-checks the promises.
+checks that each disk image has all of it.
 """
 
 from __future__ import annotations

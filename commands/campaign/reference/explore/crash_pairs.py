@@ -121,7 +121,7 @@ def explore_crashes(
     """
     short = small_scope(scenario)
     scope = _steps(short, occurrences)
-    within = {node: found[:steps] for node, found in sorted(scope.items())}
+    within = {node: of_node[:steps] for node, of_node in sorted(scope.items())}
     schedules = list(_schedules(within))
     struck = {0: 0, 1: 0, 2: 0}
     about: dict[str, Any] = {}
@@ -144,12 +144,12 @@ def explore_crashes(
             break
     if not struck[2]:
         valid = "unknown" if valid is True else valid
-    points = dict.fromkeys(step.point for found in within.values() for step in found)
+    points = dict.fromkeys(step.point for of_node in within.values() for step in of_node)
     return Schedules(
         nodes=NODES,
         points=tuple(points),
         occurrences=occurrences,
-        steps={node: len(found) for node, found in within.items()},
+        steps={node: len(of_node) for node, of_node in within.items()},
         schedules=len(schedules),
         tried=tried,
         struck=struck,

@@ -170,7 +170,7 @@ def _boot_all(
     points: dict[str, int] = {}
     findings: list[dict[str, Any]] = []
     counts = dict.fromkeys(("complete", "choices_max", "combinations", "images", "boots"), 0)
-    found = 0
+    findings_found = 0
     for done, capture in enumerate(captures, 1):
         points[capture.point] = points.get(capture.point, 0) + 1
         counted, images = legal_images(capture.disk, bound, below, zeros=zeros)
@@ -178,15 +178,19 @@ def _boot_all(
             seen = _boot(capture, image, parts)
             counts["boots"] += 1 + len(seen.again)
             problems = checker.judge(capture.promised, seen)
-            found += len(problems)
+            findings_found += len(problems)
             findings += problems[: FINDINGS_MAX - len(findings)]
         counts["complete"] += counted.complete
         counts["choices_max"] = max(counts["choices_max"], counted.choices)
         counts["combinations"] += counted.tried
         counts["images"] += counted.images
-        progress(done, len(captures), found)
+        progress(done, len(captures), findings_found)
     return ImageCoverage(
-        points=points, photographs=len(captures), findings=findings, findings_found=found, **counts
+        points=points,
+        photographs=len(captures),
+        findings=findings,
+        findings_found=findings_found,
+        **counts,
     )
 
 

@@ -101,7 +101,7 @@ class Candidates:
         source = iter(candidates)
         while batch := [*islice(source, _BATCH * self._jobs if self._pool_pays() else 1)]:
             scenarios = [scenario_of(schedule) for schedule in batch]
-            new = [one for one in scenarios if self._answers.of(one) is None]
+            new = [scenario for scenario in scenarios if self._answers.of(scenario) is None]
             with closing(self._results(new)) as results:
                 for schedule, scenario in zip(batch, scenarios, strict=True):
                     if scenario in new:

@@ -80,12 +80,12 @@ def shrink(
         jobs=jobs,
         bugs_own=seeded,
         over=lambda: over(1 - PROOF_SHARE),
-        progress=lambda tried: progress(tried, size_words(found[-1].size if found else size)),
+        progress=lambda tried: progress(tried, size_words(failing[-1].size if failing else size)),
     )
-    found: list[RecordedSchedule] = []
+    failing: list[RecordedSchedule] = []
     with closing(answers), closing(candidates):
-        ended = how_it_ends(partial(_reduce, schedule, clue, candidates, found.append), found)
-    schedule = closed([schedule, *found], cause, seeded=seeded)
+        ended = how_it_ends(partial(_reduce, schedule, clue, candidates, failing.append), failing)
+    schedule = closed([schedule, *failing], cause, seeded=seeded)
     finished = simulate(scenario_of(schedule))
     interrupted = ended == "interrupted"
     replays, identical = _replays(finished, lambda: interrupted or over(1.0))
@@ -110,10 +110,10 @@ def _reduce(
     schedule: RecordedSchedule,
     clue: Clue,
     candidates: Candidates,
-    found: Callable[[RecordedSchedule], None],
+    on_failing: Callable[[RecordedSchedule], None],
 ) -> None:
-    """Reduce `schedule`; call `found` with every schedule that fails alike. Raises CannotShrink if
-    there is none.
+    """Reduce `schedule`; call `on_failing` with every schedule that fails alike. Raises
+    CannotShrink if there is none.
     """
     failing = candidates.first(with_seeds(schedule, FIRST_SEEDS))
     if failing is None:
@@ -123,10 +123,10 @@ def _reduce(
             "its failure depends on the timing of single messages; "
             "reprise replay shows it again"
         )
-    found(failing)
+    on_failing(failing)
     if guess := candidates.first(guesses(failing, clue)):
-        found(failing := guess)
-    minimise(failing, candidates.first, found)
+        on_failing(failing := guess)
+    minimise(failing, candidates.first, on_failing)
 
 
 def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:

@@ -148,9 +148,9 @@ def score(
     wanted = [bug.id for bug in bugs if bug.scenario is not None]
     scores = []
     with closing(executor_for(jobs, workers, preload=[__name__])) as executor:
-        for found in executor.map(partial(_score_of, budget_s=budget_s, blind=blind), wanted):
-            scores.append(found)
-            progress(found)
+        for bug_score in executor.map(partial(_score_of, budget_s=budget_s, blind=blind), wanted):
+            scores.append(bug_score)
+            progress(bug_score)
     return _sum(scores)
 
 
