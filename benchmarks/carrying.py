@@ -31,8 +31,8 @@ from commands.campaign.cross_world.replay import (
 )
 from commands.campaign.reference.shrink.exact import CannotShrink, shrink
 from commands.campaign.search.reference.bug_score import scenario_of, search_bug
+from commands.campaign.subjects.known_names import known
 from commands.campaign.subjects.single_run import run_seed
-from commands.cli.options import known
 from harness.errors import RunFailed, RunStuck, UserMistake
 from harness.store import Store, open_run
 

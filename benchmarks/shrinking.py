@@ -35,8 +35,8 @@ from cluster.reference.bugs.catalogue import CATALOGUE, get
 from commands.campaign.reference.shrink.exact import REPLAYS, CannotShrink, shrink
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.search.reference.bug_score import scenario_of, search_bug
+from commands.campaign.subjects.known_names import known
 from commands.campaign.subjects.single_run import run_seed
-from commands.cli.options import known
 from harness.records.failure_cause import Cause
 from harness.scenario import load_scenario
 from harness.store import Store, open_run

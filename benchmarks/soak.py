@@ -45,8 +45,8 @@ from commands.campaign.reference.real_nodes import execute
 from commands.campaign.reference.requirements import check_requirements
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.run.outcome import Finished, store_run
+from commands.campaign.run.timestamps import start_time_now
 from commands.campaign.subjects.single_run import prepare
-from commands.cli.timestamps import start_time_now
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store
 

@@ -21,7 +21,7 @@ from appendix_a import (
 from cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
 from cluster.worlds.tape import Stream
 from commands.campaign.run.outcome import Finished
-from commands.cli.options import known
+from commands.campaign.subjects.known_names import known
 from harness.scenario import At, FaultEntry, Scenario, load_scenario
 
 FAULT_MODEL = EXAMPLES / "fault-model"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-import time
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -13,13 +13,10 @@ from commands.cli.exit_codes import Exit
 from commands.cli.find_run import StoredPath, cause_option
 from commands.cli.options import host_options, jobs_option, output_options, reach_from, store_option
 from commands.cli.parameter_types import DURATION
-from harness.errors import UserMistake
 
 if TYPE_CHECKING:
     from commands.campaign.bisect.bisection import Bisection
     from commands.campaign.bisect.rules import TestedCommit
-    from harness.records.project import Project
-    from harness.store import RunFolder
 
 _CANDIDATES_SHOWN: Final = 10
 _HEADLINES: Final = {
@@ -64,47 +61,20 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
     """  # noqa: D301 - click needs the backspace itself
     import msgspec
 
-    from commands.campaign.bisect.bisection import bisect
-    from commands.campaign.bisect.clone import cloned, commit_range
-    from commands.campaign.project.copies import ProgramCopy
-    from commands.campaign.run.replay import failure_of
-    from commands.campaign.systems.repeats import folder_for_repeats
-    from commands.cli.bisect_commit import CommitTester, Request
+    from commands.campaign.bisect.job import bisect_run
+    from commands.campaign.run.places import ignore
     from commands.cli.output import print_json
-    from harness.store import open_run
 
-    end_s = time.monotonic() + (budget_s or math.inf)
-    folder = open_run(run)
-    cause = failure_of(folder, "bisect", UserMistake, values["cause"] or "")
-    project, repository, place = _find_project(folder)
-    good, bad = commit_range(repository, values["good"], values["bad"])
-    here = Path.cwd() if Path.cwd().is_relative_to(repository) else repository
-    logs = folder_for_repeats(folder, ProgramCopy()) / "bisect"
-    logs.mkdir(exist_ok=True)
-    with cloned(repository, good, bad) as clone:
-        tester = CommitTester(
-            clone=clone,
-            request=Request(
-                run=str(folder.path.absolute()),
-                cause=cause,
-                project=project,
-                root=str(clone.folder / place),
-                jobs=values["jobs"],
-                reach=reach_from(values),
-            ),
-            original=repository / place,
-            build=values["build"],
-            build_folder=clone.folder / here.relative_to(repository),
-            logs=logs,
-            end_s=end_s,
-        )
-
-        def test(commit: str, clean_needed: int | None) -> TestedCommit:
-            if not quiet:
-                click.echo(f"testing {commit[:12]} {clone.subject(commit)}", err=True)
-            return tester.test(commit, clean_needed)
-
-        result = bisect(clone, good, bad, test)
+    cause, result, logs = bisect_run(
+        run,
+        signature=values["cause"] or "",
+        revisions=(values["good"], values["bad"]),
+        build=values["build"],
+        budget_s=budget_s,
+        jobs=values["jobs"],
+        reach=reach_from(values),
+        say=ignore if quiet else partial(click.echo, err=True),
+    )
     if not (json and quiet):
         click.echo("\n".join([cause.signature.words, *_lines(result), f"  logs: {logs}"]))
     if json:
@@ -112,30 +82,8 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
     return {"found": Exit.VALID, "interrupted": Exit.INTERRUPTED}.get(result.end, Exit.UNKNOWN)
 
 
-def _find_project(run: RunFolder) -> tuple[Project, Path, Path]:
-    """Return the project of `run`, the top of its repository, and the path between the two.
-
-    The current repository comes first, because the run may be from another machine.
-    """
-    from commands.campaign.bisect.clone import top_of
-    from harness.records.project import read_project
-
-    project = read_project(run.path)
-    if project is None or not run.read_results().system:
-        raise UserMistake(
-            f"{run.path}: the run has recorded no program of yours; bisect needs a run of a system "
-            "whose file or program is in your repository"
-        )
-    current = top_of(Path.cwd())
-    roots = [current / project.place] if current else []
-    for root in [*roots, Path(project.root), Path.cwd()]:
-        if (root / project.main).exists() and (top := top_of(root)):
-            return project, top, root.resolve().relative_to(top)
-    raise UserMistake(f"found no git repository with {project.main}; run bisect in your checkout")
-
-
 def _lines(result: Bisection) -> list[str]:
-    lines = [f"  {one.mark:4} {one.commit[:12]}  {_reason(one)}" for one in result.tested]
+    lines = [f"  {step.mark:4} {step.commit[:12]}  {_reason(step)}" for step in result.tested]
     lines.append(_HEADLINES[result.end])
     candidates = [f"  {commit[:12]} {subject}" for commit, subject in result.candidates.items()]
     if candidates and result.end in ("budget", "interrupted"):

@@ -11,7 +11,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from commands.cli.options import WORLDS, known
+from commands.campaign.subjects.known_names import WORLDS, known
 from harness.errors import UserMistake
 from harness.scenario import Scenario, dump_scenario, load_scenario
 

@@ -2,103 +2,29 @@
 
 from __future__ import annotations
 
-import platform
-import re
-import shlex
-from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 
-from cluster.command_name import CALLED, REPRISE, as_called
-from cluster.systems.named_libraries import fetch_for_commands
-from cluster.worlds.platforms import LINUX_INSTEAD, linux_obstacle
-from commands.campaign.explore.program.accepted import Accepted
-from commands.campaign.explore.program.exploration import Explorer, Request
-from commands.campaign.explore.program.steps import Step, Steps, words_for
+from cluster.command_name import as_called
+from commands.campaign.explore.program.request import request_for, require_machine
+from commands.campaign.explore.program.storing import explore_and_store
 from commands.cli.exit_codes import Exit, exit_for
-from commands.cli.options import check_store
 from commands.cli.progress import progress
-from commands.cli.timestamps import start_time_now
-from harness.errors import UserMistake
-from harness.records.crash_causes import Exploration, read_cause
-from harness.store import Store, folder_name, write_atomically
-
-BUDGET_S: Final = 120.0
-_DISK_RULES: Final = ("ext4", "posix")
-_STARTERS: Final = re.compile(
-    r"(python|node|ruby|perl|java|(ba|da|z)?sh|env|exec|uv|run|cd|set|for|in|do|while|echo|.)?[\d.]*"
-)
-"""Words of a command that do not name its program."""
+from harness.records.crash_causes import read_cause
 
 
 def explore_program(*, store: Path, json: bool, quiet: bool, **given: Any) -> int:
     """Explore, store and print what was found; return the exit code."""
-    found = explored(request_for(**given), store, quiet=quiet)
+    exploration = explore_and_store(request_for(**given), store, partial(progress, quiet=quiet))
     from commands.cli.crash_causes import exploration_lines
     from commands.cli.output import print_result
 
-    text = "\n".join(exploration_lines(found))
-    print_result(text, msgspec.to_builtins(found), json=json, quiet=quiet)
-    return exit_for(found.valid, interrupted=found.interrupted)
-
-
-def request_for(
-    *,
-    run: Step | None,
-    check: Step | None,
-    prepare: Step | None,
-    depth: int | None,
-    errors: bool,
-    zeros: bool,
-    options: Mapping[str, Any],
-    budget_s: float | None,
-    only: str | None,
-    accept: Path | None,
-    accept_all: bool,
-    exempt: Sequence[str],
-) -> Request:
-    """Return what the options of the command ask for. Raises UserMistake."""
-    if accept_all and not accept:
-        raise UserMistake("--accept-all needs --accept FILE, the file to write")
-    if not all(exempt):
-        raise UserMistake("--exempt is empty; give a file, a folder or a pattern")
-    steps = _checked_steps(exempt, run=run, check=check, prepare=prepare)
-    rule = options.get("names", "ext4")
-    if options.keys() - {"names"} or rule not in _DISK_RULES:
-        raise UserMistake("with --run, the only options are -o names=ext4 and -o names=posix")
-    _require_machine()
-    request = Request(
-        steps=steps,
-        name=_name_of(steps.run),
-        command="",
-        budget_s=budget_s or BUDGET_S,
-        depth=depth or 1,
-        errors=errors,
-        disk_rule=rule,
-        zeros=zeros,
-        only_kills=only == "kills",
-        accepted=Accepted(accept, renewed=accept_all) if accept else None,
-    )
-    return msgspec.structs.replace(request, command=_command_for(request))
-
-
-def explored(request: Request, store: Path, *, quiet: bool) -> Exploration:
-    """Explore, and store the result with its page."""
-    check_store(store)
-    folder = Store(store).new_folder(folder_name(f"explore-{request.name}"), start_time_now())
-    explorer = Explorer(request, folder)
-    with explorer.workers, progress("crash states", 0, quiet=quiet) as bar:
-        found = explorer.explore(bar.at)
-        # Imported this late, because every module makes each fork of a check slower.
-        from reports.crash_page import render_crash_page
-
-        found.report = str(folder / "report.html")
-        results = msgspec.json.format(msgspec.json.encode(found))
-        write_atomically(folder / "results.json", results + b"\n")
-        write_atomically(Path(found.report), render_crash_page(found).encode())
-    return found
+    text = "\n".join(exploration_lines(exploration))
+    print_result(text, msgspec.to_builtins(exploration), json=json, quiet=quiet)
+    return exit_for(exploration.valid, interrupted=exploration.interrupted)
 
 
 def replay_cause(folder: Path, *, json: bool, quiet: bool) -> int:
@@ -109,7 +35,7 @@ def replay_cause(folder: Path, *, json: bool, quiet: bool) -> int:
 
     folder = folder.resolve()
     stored = read_cause(folder)
-    _require_machine()
+    require_machine()
     ending, copy = check_again(folder, stored)
     lines = ["not reproduced: the check accepts this image now"]
     again = fails_alike(folder, stored.cause, ending)
@@ -130,51 +56,3 @@ def replay_cause(folder: Path, *, json: bool, quiet: bool) -> int:
     results = {"again": again, "symptom": symptom, "image": str(folder)}
     print_result("\n".join(filter(None, lines)), results | copy.summary(), json=json, quiet=quiet)
     return Exit.VALID if again else Exit.UNKNOWN
-
-
-def _checked_steps(exempt: Sequence[str], **given: Step | None) -> Steps:
-    for name, step in given.items():
-        if not step and name != "prepare":
-            raise UserMistake(f"explore: --{name} is missing; see {CALLED} explore --help")
-        if step and not isinstance(step, str) and not callable(step):
-            raise UserMistake(f"{name}: give a command or a function, not {type(step).__name__}")
-        if step and isinstance(step, str) and "{data}" not in step:
-            raise UserMistake(f"--{name} does not name {{data}}, the folder for its files")
-    commands = "\n".join(step for step in given.values() if isinstance(step, str))
-    fetch_for_commands(commands, Path.cwd(), "the explored program")
-    return Steps(exempt=tuple(exempt), **{name: step for name, step in given.items() if step})
-
-
-def _require_machine() -> None:
-    if obstacle := linux_obstacle():
-        raise UserMistake(f"explore --run cannot run here: {obstacle}; try: {LINUX_INSTEAD}")
-    if platform.machine() != "x86_64":
-        raise UserMistake(f"explore --run needs an x86-64 processor, not {platform.machine()}")
-
-
-def _name_of(run: Step) -> str:
-    """Return the name of the program: the first word that does not just start another."""
-    if not isinstance(run, str):
-        return Path(words_for(run).rpartition(":")[0]).stem.strip("<>") or "function"
-    words = [Path(word.strip("'\"")).name for word in run.split() if "{data}" not in word]
-    names = [word for word in words if re.fullmatch(r"\w[\w.+-]*", word, re.ASCII)]
-    own = [name for name in names if not _STARTERS.fullmatch(name)]
-    return Path((own or names or ["program"])[0]).stem
-
-
-def _command_for(request: Request) -> str:
-    """Return the command that explores the same; ``""`` if there are functions."""
-    words = ["explore"]
-    for name in ("prepare", "run", "check"):
-        if not isinstance(step := getattr(request.steps, name), str):
-            return ""
-        words += [f"--{name}", step] if step else []
-    words += ["--depth", "2"] if request.depth > 1 else []
-    words += ["--errors"] if request.errors else []
-    words += ["--only", "kills"] if request.only_kills else []
-    words += ["--accept", str(request.accepted.file)] if request.accepted else []
-    words += [word for path in request.steps.exempt for word in ("--exempt", path)]
-    words += ["-o", "names=posix"] if request.disk_rule != "ext4" else []
-    words += [] if request.zeros else ["--no-zeros"]
-    words += ["--budget", f"{request.budget_s:g}s"] if request.budget_s != BUDGET_S else []
-    return f"{REPRISE} {shlex.join(words)}"

@@ -22,17 +22,18 @@ from commands.campaign.explore.cluster_crashes import explore_cluster
 from commands.campaign.explore.operation_crashes import Bounds, OperationCrashes, explore_system
 from commands.campaign.explore.single_node import WRITES
 from commands.campaign.project.systems import load_system, name_of, with_options
+from commands.campaign.run.isolation import ensure_isolation
+from commands.campaign.run.progress import Progress
+from commands.campaign.run.store_check import check_store
+from commands.campaign.run.timestamps import start_time_now
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.known_client import client_class
 from commands.campaign.systems.plan import NAME_RULE
 from commands.cli.crash_causes import cause_lines
 from commands.cli.exit_codes import exit_for
-from commands.cli.isolation import ensure_isolation
-from commands.cli.options import check_store
 from commands.cli.output import print_result
-from commands.cli.progress import Progress, progress
-from commands.cli.timestamps import start_time_now
+from commands.cli.progress import progress
 from harness.checkers.checker import verdict_word
 from harness.checkers.run.unused_disks import SYNCFS
 from harness.errors import UserMistake

@@ -6,8 +6,7 @@ import os
 from collections.abc import Sequence
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.run.refusals import offering_another_world
-from commands.campaign.run.world_errors import world_errors
+from commands.campaign.run.isolation import ensure_isolation
 from commands.cli.client_watch import watch_client
 from commands.cli.output import print_notice
 from harness.errors import UserMistake
@@ -19,14 +18,10 @@ def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None
     `commands.campaign.subjects.single_run.prepare`.
     """
     from commands.campaign.project.systems import is_python_file
-    from commands.campaign.subjects.catalogue import subject_of
-    from commands.campaign.subjects.single_run import prepare
+    from commands.campaign.subjects.single_run import isolate, prepare
 
     for scenario in scenarios:
-        subject = subject_of(scenario.system)
-        if subject.needs_namespaces(scenario.world):
-            with offering_another_world(scenario, subject.try_world):
-                ensure_isolation()
+        isolate(scenario)
     for scenario in scenarios:
         if not scenario.simulated and is_python_file(scenario.system):
             watch_client(scenario.system)
@@ -58,15 +53,3 @@ def prepare_first_start(scheduler: str, scenario: Scenario) -> None:
             "see what its client supports; name a workload"
         )
     prepare_worlds(scenario)
-
-
-def ensure_isolation(arguments: Sequence[str] = ()) -> None:
-    """Return if this process can isolate nodes; without root, start it again in a user namespace,
-    with other `arguments` of Python if there are any.
-
-    Call it before anything is done. Raises UserMistake with what to install or to allow.
-    """
-    from cluster.worlds.hosts.namespaces.unprivileged import enter_user_namespace
-
-    with world_errors("the world local cannot run here: "):
-        enter_user_namespace(arguments)

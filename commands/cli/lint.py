@@ -35,15 +35,10 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     This drops replies of the database on purpose. The client must then neither report a failure
     nor send the request again: both make the history wrong.
     """
-    from commands.campaign.project.systems import (
-        is_python_file,
-        load_system,
-        name_of,
-        with_options,
-    )
+    from commands.campaign.project.systems import is_python_file, load_system, name_of, with_options
     from commands.campaign.run.evidence import temporary_run
+    from commands.campaign.run.isolation import ensure_isolation
     from commands.campaign.systems.promise_lint import named_promises
-    from commands.cli.isolation import ensure_isolation
     from commands.cli.output import print_result
 
     kind = load_system(

@@ -7,9 +7,7 @@ imported when a request is read, not for ``--help``.
 
 from __future__ import annotations
 
-import errno
 import os
-import tempfile
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
@@ -19,26 +17,16 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import click
 import msgspec
 
+from commands.campaign.run.store_check import check_store
+from commands.campaign.subjects.known_names import COMPATS, WORLDS, known
 from commands.cli.find_run import StoredPath
 from commands.cli.parameter_types import DURATION, KEY_VALUE, LIST, unknown_name
 from harness.errors import UserMistake
 
 if TYPE_CHECKING:
-    from commands.campaign.project.copies import ProgramCopy
     from commands.campaign.subjects.interface import Subject
     from harness.scenario import Known, Scenario
-    from harness.store import RunFolder
 
-
-WORLDS: Final = ("sim", "local", "docker", "ssh")
-"""The worlds that a scenario can run in."""
-
-COMPATS: Final = ("original",)
-
-_PROBE_BYTES: Final = 1 << 16
-"""Written to a store before a run, and removed: a small part of what a run writes."""
-
-_NOT_PERMITTED: Final = frozenset({errno.EACCES, errno.EPERM, errno.EROFS})
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
@@ -85,34 +73,6 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
         return msgspec.structs.replace(
             base, **self.changes, workload=workload, world=world, seed=seed
         )
-
-
-def known() -> Known:
-    """Return every name that a scenario may contain."""
-    from cluster.reference.bugs.catalogue import CATALOGUE
-    from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, Known
-    from nemesis.catalogue import NEMESES, OPERATIONS
-    from workloads.catalogue import WORKLOADS
-
-    return Known(
-        workloads=frozenset(WORKLOADS),
-        worlds=frozenset(WORLDS),
-        nemeses=frozenset(NEMESES) | {NO_NEMESIS, ALL_NEMESES, SURVIVABLE},
-        bugs=frozenset(CATALOGUE),
-        compats=frozenset(COMPATS),
-        faults=frozenset(OPERATIONS),
-    )
-
-
-def known_in(run: RunFolder, copy: ProgramCopy | None = None) -> Known:
-    """Return every name that the scenario of a stored run may contain, those of its files included.
-
-    These are loaded from `copy`, by default the one that `choose_copy` returns.
-    """
-    from commands.campaign.project.copies import choose_copy
-
-    (copy or choose_copy(run)).register(run)
-    return known()
 
 
 def _named(values: Mapping[str, Any], what: str) -> tuple[str, ...]:
@@ -234,25 +194,6 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
         given = subject.with_whole_paths(dict(values["option"]), Path.cwd())
         changes["options"] = {**base.options, **given}
     return changes
-
-
-def check_store(store: Path) -> None:
-    """Raise UserMistake if run folders cannot be written below `store`, before any work is done.
-
-    Missing folders are created later.
-    """
-    existing = store.absolute()
-    try:
-        while not existing.exists() and existing != existing.parent:
-            existing = existing.parent
-        if not existing.is_dir():
-            raise UserMistake(f"cannot write runs to {store}: {existing} is not a folder")
-        with tempfile.TemporaryFile(dir=existing) as file:
-            file.write(bytes(_PROBE_BYTES))
-            file.flush()
-    except OSError as error:
-        reason = "is not writable" if error.errno in _NOT_PERMITTED else f"fails: {error.strerror}"
-        raise UserMistake(f"cannot write runs to {store}: {existing} {reason}") from None
 
 
 def read_text(path: Path) -> str:

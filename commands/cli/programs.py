@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any
 
 from commands.campaign.extras import fetch_compiler
+from commands.campaign.run.timestamps import start_time_now
 from commands.cli.accepting import with_accepted, write_accepted
 from commands.cli.call_arguments import checked_scenario
 from commands.cli.exit_codes import Exit
-from commands.cli.timestamps import start_time_now
 from harness.checkers.checker import Verdict
 from harness.errors import RunFailed, UserMistake, allowed_names
 from harness.store import Store, open_run

@@ -11,8 +11,9 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Final, Protocol, TextIO
+from typing import Final, TextIO
 
+from commands.campaign.run.progress import Progress, Silent
 from commands.campaign.run.stages import PROGRESS_THREAD
 from commands.cli.terminal import guarded_streams, unguarded
 from harness.history.shown import printable
@@ -21,16 +22,6 @@ PLAIN_LINE_INTERVAL_NS: Final = 5_000_000_000
 _TICK_S: Final = 1.0
 _FIRST_TICK_S: Final = 10.0
 """Quick seeds have results before that, and need no other line."""
-
-
-class Progress(Protocol):
-    """Where a long computation reports its progress."""
-
-    def at(self, done: int, note: str = "") -> None:
-        """Report that `done` steps are complete; `note` is a short remark."""
-
-    def say(self, line: str) -> None:
-        """Print a line that stays, such as a failing seed."""
 
 
 class PlainProgress:
@@ -78,16 +69,6 @@ class PlainProgress:
         print(line, file=self._stream, flush=True)
 
 
-class _Silent:
-    """No progress, for ``--quiet``."""
-
-    def at(self, done: int, note: str = "") -> None:
-        """See `Progress`."""
-
-    def say(self, line: str) -> None:
-        """See `Progress`."""
-
-
 @contextmanager
 def progress(what: str, total: int, *, quiet: bool, unit: str = "") -> Iterator[Progress]:
     """Show progress for `total` steps of `what` (``"searching"``) until the block ends.
@@ -95,7 +76,7 @@ def progress(what: str, total: int, *, quiet: bool, unit: str = "") -> Iterator[
     A `total` of 0 means unknown. `unit` says what is counted, unless `what` or the notes do.
     """
     if quiet or sys.stderr is None:
-        yield _Silent()
+        yield Silent()
     elif not sys.stderr.isatty():
         yield PlainProgress(what, total, sys.stderr, unit=unit)
     else:

@@ -9,18 +9,13 @@ from typing import Any
 
 import click
 
+from commands.campaign.run.store_check import check_store
+from commands.campaign.run.timestamps import start_time_now
+from commands.campaign.subjects.known_names import WORLDS
 from commands.cli.find_run import StoredPath, cause_option
-from commands.cli.options import (
-    WORLDS,
-    check_store,
-    copy_option,
-    host_options,
-    output_options,
-    store_option,
-)
+from commands.cli.options import copy_option, host_options, output_options, store_option
 from commands.cli.parameter_types import DURATION
 from commands.cli.progress import progress
-from commands.cli.timestamps import start_time_now
 from harness.errors import UserMistake
 
 

@@ -11,7 +11,9 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
+from commands.campaign.run.progress import Progress
 from commands.campaign.run.stages import Stage, listening
+from commands.campaign.run.timestamps import start_time_now
 from commands.cli.accepting import write_accepted
 from commands.cli.exit_codes import Exit, exit_for
 from commands.cli.isolation import prepare_worlds, seek_mounted_disks
@@ -27,8 +29,7 @@ from commands.cli.options import (
 )
 from commands.cli.output import finish, print_json, print_notice, print_worlds
 from commands.cli.parameter_types import LIST
-from commands.cli.progress import Progress, progress
-from commands.cli.timestamps import start_time_now
+from commands.cli.progress import progress
 from commands.cli.workload_list import WorkloadCommand
 from harness.checkers.checker import merge_valid
 from harness.errors import RunFailed, UserMistake

@@ -15,6 +15,8 @@ import msgspec
 from click.core import ParameterSource
 
 from cluster.systems.optional_libraries import fetching_s
+from commands.campaign.run.timestamps import start_time_now
+from commands.campaign.subjects.known_names import known_in
 from commands.cli.accepting import write_accepted
 from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import prepare_first_start, prepare_worlds
@@ -22,7 +24,6 @@ from commands.cli.options import (
     Request,
     accept_options,
     jobs_option,
-    known_in,
     output_options,
     request_from,
     scenario_options,
@@ -33,7 +34,6 @@ from commands.cli.options import (
 from commands.cli.output import account_lines, finish, print_json, print_notice
 from commands.cli.parameter_types import DURATION
 from commands.cli.progress import progress, ticking
-from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
 from harness.errors import UserMistake
 from harness.run_result import Summary

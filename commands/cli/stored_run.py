@@ -14,10 +14,11 @@ import click
 from commands.campaign.extras import require_encryption
 from commands.campaign.project.copies import ProgramCopy, choose_copy, listed
 from commands.campaign.repeating.interface import Conclusion, Job
+from commands.campaign.subjects.known_names import known_in
 from commands.cli.debugger_wait import wait_for_user
 from commands.cli.exit_codes import Exit
 from commands.cli.isolation import prepare_worlds
-from commands.cli.options import known_in, reach_from
+from commands.cli.options import reach_from
 from commands.cli.output import finish, print_finding, print_json, print_notice, print_reproduction
 from commands.cli.progress import progress
 from harness.errors import HarnessError, RunFailed, UserMistake

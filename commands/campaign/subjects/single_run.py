@@ -9,6 +9,7 @@ from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.extras import fetch_compiler
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.interrupts import interruptible
+from commands.campaign.run.isolation import ensure_isolation
 from commands.campaign.run.places import Say, ignore, prepare_place
 from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
@@ -18,6 +19,14 @@ from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store
 from nemesis.episodes.schedule import EPISODES
+
+
+def isolate(scenario: Scenario) -> None:
+    """Call `ensure_isolation` if the world of `scenario` needs namespaces."""
+    subject = subject_of(scenario.system)
+    if subject.needs_namespaces(scenario.world):
+        with offering_another_world(scenario, subject.try_world):
+            ensure_isolation()
 
 
 def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = None) -> None:

@@ -12,14 +12,9 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 import msgspec
 
+from commands.campaign.run.store_check import check_store
 from commands.cli.exit_codes import Exit
-from commands.cli.options import (
-    check_store,
-    jobs_option,
-    output_options,
-    scheduler_option,
-    store_option,
-)
+from commands.cli.options import jobs_option, output_options, scheduler_option, store_option
 from commands.cli.output import print_json
 from commands.cli.parameter_types import DURATION, LIST, unknown_name
 from commands.cli.progress import progress

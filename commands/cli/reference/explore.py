@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 import msgspec
 
+from commands.campaign.run.store_check import check_store
+from commands.campaign.run.timestamps import start_time_now
+from commands.campaign.subjects.known_names import known
 from commands.cli.exit_codes import exit_for
 from commands.cli.options import (
     Request,
     bug_option,
-    check_store,
-    known,
     no_zeros_option,
     output_options,
     request_from,
@@ -27,7 +28,6 @@ from commands.cli.options import (
 )
 from commands.cli.output import print_result
 from commands.cli.progress import progress
-from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
 from harness.checkers.checker import verdict_word
 from harness.checkers.invariant_names import name_of

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import main, options
+from commands.campaign.run import store_check
+from commands.cli import main
 from commands.cli.exit_codes import Exit
 
 
@@ -23,7 +24,7 @@ def test_full_or_read_only_store_is_refused(
     def refuse(**_: object) -> None:
         raise refusal
 
-    monkeypatch.setattr(options.tempfile, "TemporaryFile", refuse)
+    monkeypatch.setattr(store_check.tempfile, "TemporaryFile", refuse)
 
     assert main([*command, "--store", str(tmp_path / "store")]) == Exit.MISTAKE
     message = capsys.readouterr().err
@@ -34,6 +35,6 @@ def test_full_or_read_only_store_is_refused(
 
 def test_store_stays_as_it_was(tmp_path: Path) -> None:
     """Trying a store leaves nothing in it."""
-    options.check_store(tmp_path / "store")
+    store_check.check_store(tmp_path / "store")
 
     assert list(tmp_path.iterdir()) == []

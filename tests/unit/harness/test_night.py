@@ -8,11 +8,13 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from commands.campaign.nightly import entry as nightly_entry
+from commands.campaign.nightly import entry_budget, shrinking
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.repeating.interface import Conclusion
 from commands.campaign.search.run_record import RunRecord
 from commands.campaign.shrink.descent import CannotShrink
-from commands.cli import nightly, nightly_entry
+from commands.cli.nightly_entry import ENTRY_OUTPUT, run_entry
 from harness.checkers.checker import Valid
 from harness.errors import UserMistake
 from harness.records.night_folder import GOES_ON_FOR_S, open_night, read_runs, write_run
@@ -186,13 +188,13 @@ def test_a_run_that_was_cut_short_is_not_counted_as_finished(
         def join(self, _limit_s: float) -> None: ...
 
     monkeypatch.setattr(
-        nightly.multiprocessing, "get_context", lambda _: SimpleNamespace(Process=Entry)
+        entry_budget.multiprocessing, "get_context", lambda _: SimpleNamespace(Process=Entry)
     )
     cut = msgspec.structs.replace(run(True), interrupted=True)
-    monkeypatch.setattr(nightly, "_stop", lambda *_: write_run(tmp_path, 0, cut))
+    monkeypatch.setattr(entry_budget, "stop_process", lambda *_: write_run(tmp_path, 0, cut))
     entry = msgspec.structs.replace(step("valid"), scenarios=(Scenario(workload="set"),))
 
-    outcome = nightly._run_entry(entry, 1, tmp_path, tmp_path, "")
+    outcome = entry_budget.run_within_budget(entry, 1, tmp_path, tmp_path, "", output=ENTRY_OUTPUT)
 
     assert (outcome.state, grade(entry, outcome)) == ("late", "unknown")
     assert outcome.words == "timed out after 1 s; 0 of 1 runs were finished"
@@ -213,12 +215,12 @@ def test_a_process_that_exits_before_all_runs_is_an_error(
             return False
 
     monkeypatch.setattr(
-        nightly.multiprocessing, "get_context", lambda _: SimpleNamespace(Process=Entry)
+        entry_budget.multiprocessing, "get_context", lambda _: SimpleNamespace(Process=Entry)
     )
     write_run(tmp_path, 0, run(True))
     entry = msgspec.structs.replace(step("valid"), scenarios=(Scenario(workload="set"),) * 2)
 
-    outcome = nightly._run_entry(entry, 1, tmp_path, tmp_path, "")
+    outcome = entry_budget.run_within_budget(entry, 1, tmp_path, tmp_path, "", output=ENTRY_OUTPUT)
 
     assert (outcome.state, grade(entry, outcome)) == ("failed", "error")
     assert outcome.words.startswith("the process exited with 0; ")
@@ -239,7 +241,7 @@ def test_a_search_that_was_interrupted_continues_at_the_next_start(
         "run": "",
     }
     ends = [True, False]
-    monkeypatch.setattr(nightly_entry, "_lead_session", lambda _: None)
+    monkeypatch.setattr(nightly_entry, "lead_session", lambda _: None)
     monkeypatch.setattr(nightly_entry, "open_run", lambda _: None)
     monkeypatch.setattr(nightly_entry, "write_report", lambda _: None)
     monkeypatch.setattr(nightly_entry, "_latencies_ns", lambda _: [])
@@ -249,7 +251,7 @@ def test_a_search_that_was_interrupted_continues_at_the_next_start(
     entry = msgspec.structs.replace(step("valid"), scenarios=(Scenario(workload="set"),))
 
     for left in (1, 0, 0):
-        nightly_entry.run_entry(entry, 1, tmp_path, tmp_path)
+        run_entry(entry, 1, tmp_path, tmp_path)
         assert len(ends) == left
     assert not read_runs(tmp_path)[0].interrupted
 
@@ -263,10 +265,10 @@ def test_an_unfinished_shrink_has_no_page(
     """
     pages: list[object] = []
     ended = Conclusion(summary={}, text="", end="interrupted", write_pages=lambda: pages.append(1))
-    for name in ("_lead_session", "choose_copy", "known_in"):
-        monkeypatch.setattr(nightly_entry, name, lambda *_: None)
+    for name in ("lead_session", "choose_copy", "known_in"):
+        monkeypatch.setattr(shrinking, name, lambda *_: None)
     run = SimpleNamespace(read_results=lambda: SimpleNamespace(world="sim"))
-    monkeypatch.setattr(nightly_entry, "open_run", lambda _: run)
+    monkeypatch.setattr(shrinking, "open_run", lambda _: run)
 
     def shrink(*_: object) -> Conclusion:
         if reason != "interrupted":
@@ -275,10 +277,10 @@ def test_an_unfinished_shrink_has_no_page(
 
     repeating = SimpleNamespace(shrink=shrink)
     subject = SimpleNamespace(repeating=repeating, needs_namespaces=lambda _: False)
-    monkeypatch.setattr(nightly_entry, "subject_of_run", lambda _: subject)
+    monkeypatch.setattr(shrinking, "subject_of_run", lambda _: subject)
 
     with pytest.raises(SystemExit, match=reason):
-        nightly_entry.shrink_run(tmp_path, 1.0, tmp_path / "log")
+        shrinking.shrink_run(tmp_path, 1.0, tmp_path / "log")
     assert pages == []
 
 

@@ -229,7 +229,7 @@ def test_the_command_names_what_fails_without_any_fault(
     file = tmp_path / "db.toml"
     file.write_text('[system]\ncommand = ["db"]\nclient = ["client"]\n')
     found = [MethodLint("add", 1, 1, ""), MethodLint("write", 0, 0, "", "it fails: 401")]
-    monkeypatch.setattr("commands.cli.isolation.ensure_isolation", lambda: None)
+    monkeypatch.setattr("commands.campaign.run.isolation.ensure_isolation", lambda: None)
     monkeypatch.setattr(client_lint, "lint_system", lambda *_: (found, []))
 
     assert main(["lint", "--quiet", "--system", str(file)]) == 2

@@ -6,7 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import nightly, run
+from commands.campaign.nightly.loading import build_and_load
+from commands.campaign.run.places import ignore
+from commands.cli import run
 from commands.cli.options import request_from
 from commands.cli.scenarios import scenarios_from
 
@@ -32,7 +34,7 @@ def test_the_system_that_runs_decides(tmp_path: Path, keys: str, system: str, no
     request = request_from(run.command.make_context("run", words).params)
     [typed] = scenarios_from(request, workload=None, worlds=())
     plan += f'scenario.system = "{system}"'
-    loaded, _ = nightly._build_and_load(tmp_path / "plan", plan, tmp_path, {}, quiet=True)
+    loaded, _ = build_and_load(tmp_path / "plan", plan, tmp_path, {}, ignore)
     [entry] = loaded.steps
 
     assert (typed.nodes, entry.scenarios[0].nodes) == (nodes, nodes)

@@ -1,6 +1,7 @@
 """Every crash state of any program: ``explore --run``.
 
 ==============  ====================================================================================
+`request`       checks what the user asks for
 `steps`         starts the commands or functions prepare, run and check
 `late_imports`  finds what libraries import only when they are used
 `workplace`     the folder in which one worker runs them
@@ -8,6 +9,7 @@
 `trials`        a worker's tasks: a check, a second run, a run with an error
 `workers`       a process for each core
 `exploration`   what is tried in which order, and the verdict
+`storing`       runs it in a folder of the store
 `accepted`      the file of known causes
 `stored_causes` keeps the user's files with a cause, and checks it again
 ==============  ====================================================================================

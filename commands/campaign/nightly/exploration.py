@@ -6,17 +6,17 @@ import os
 import re
 import shlex
 import shutil
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
-import click
 import msgspec
 
 from cluster.command_name import REPRISE
 from commands.campaign.explore.program.exploration import Request
+from commands.campaign.explore.program.request import request_for
+from commands.campaign.explore.program.storing import explore_and_store
 from commands.campaign.project.files import hash_of
-from commands.cli.crash_causes import exploration_lines
-from commands.cli.explore_program import explored, request_for
+from commands.campaign.run.progress import no_progress
 from harness.errors import UserMistake
 from harness.records.crash_causes import Exploration
 from harness.records.night_causes import KnownCause
@@ -43,49 +43,56 @@ def request_of(step: Step) -> Request:
         raise UserMistake(f"entry {step.name!r}: {mistake}") from None
 
 
-def explore_entry(step: Step, store: Path, folder: Path | None = None) -> RunLine:
-    """Explore in the folder of the plan, print the result, and return its line. Its causes go to
+def explore_entry(
+    step: Step, store: Path, folder: Path, show: Callable[[Exploration], None]
+) -> RunLine:
+    """Explore in the folder of the plan, `show` the result, and return its line. Its causes go to
     the entry's `folder`.
     """
     os.chdir(step.folder)
-    found = explored(request_of(step), store, quiet=True)
-    if folder is not None:
-        known = causes_of_step(step.name, folder)
-        observation = msgspec.json.encode(_observation(step, found, known))
-        write_atomically(observation_file(folder, OWN_RUNS), observation)
-    click.echo("\n".join(exploration_lines(found)))
-    failing = [cause for cause in found.causes if not cause.accepted]
-    words = main_finding(found) or "; ".join(found.unknown) or exploration_headline(found)
+    exploration = explore_and_store(request_of(step), store, no_progress)
+    known = causes_of_step(step.name, folder)
+    observation = msgspec.json.encode(_observation(step, exploration, known))
+    write_atomically(observation_file(folder, OWN_RUNS), observation)
+    show(exploration)
+    failing = [cause for cause in exploration.causes if not cause.accepted]
+    words = (
+        main_finding(exploration)
+        or "; ".join(exploration.unknown)
+        or exploration_headline(exploration)
+    )
     if messages := [*dict.fromkeys(f'"{cause.message}"' for cause in failing)]:
         more = len(messages[_MESSAGES_SHOWN:])
         words += f"; messages: {', '.join(messages[:_MESSAGES_SHOWN])}"
         words += f" and {more} more" if more else ""
     return RunLine(
         world="local",
-        workload=found.name,
+        workload=exploration.name,
         seed=0,
         seeds=0,
-        valid=found.valid,
-        wall_s=found.wall_s,
-        words="; ".join([words, *(f"no longer occurs: {entry}" for entry in found.stale)]),
-        report=found.report,
-        command=shlex.join([REPRISE, "replay", failing[0].image]) if failing else found.command,
-        interrupted=found.interrupted,
+        valid=exploration.valid,
+        wall_s=exploration.wall_s,
+        words="; ".join([words, *(f"no longer occurs: {entry}" for entry in exploration.stale)]),
+        report=exploration.report,
+        command=shlex.join([REPRISE, "replay", failing[0].image])
+        if failing
+        else exploration.command,
+        interrupted=exploration.interrupted,
         cause="; ".join(sorted({cause.entry for cause in failing})),
         explored=True,
     )
 
 
-def _observation(step: Step, found: Exploration, known: Sequence[KnownCause]) -> Observation:
+def _observation(step: Step, exploration: Exploration, known: Sequence[KnownCause]) -> Observation:
     """An exploration needs no reproducers: if it comes to its end, it has tried their states."""
     explore = step.explore
     assert explore is not None
-    seen = seen_in_exploration(found)
-    is_complete = not found.unknown
-    accepted = (*(one.signature for one in seen if one.is_accepted), *found.stale)
+    seen = seen_in_exploration(exploration)
+    is_complete = not exploration.unknown
+    accepted = (*(cause.signature for cause in seen if cause.is_accepted), *exploration.stale)
     # Only a failure records the files of the program, so those of known causes are hashed again.
     files = {name for cause in known for name in cause.program.parts}
-    files.update(*(explored_files(Path(cause.image)) for cause in found.causes))
+    files.update(*(explored_files(Path(cause.image)) for cause in exploration.causes))
     for word in re.findall(r"[\w./+-]+", f"{explore.prepare} {explore.run} {explore.check}"):
         files.add(word if Path(word).is_file() else shutil.which(word) or "")
     parts = {name: part for name in sorted(files) if (part := hash_of(Path(name).absolute()))}

@@ -1,0 +1,113 @@
+"""Check out and build one commit of a bisection, and start the process of its runs."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from commands.campaign.bisect.clone import Clone, own_environment
+from commands.campaign.bisect.commit_runs import ANSWER_FILE, Request, run_commit
+from commands.campaign.bisect.rules import Runs, TestedCommit, mark_of
+from commands.campaign.run.cutting_off import OutOfTime
+
+_CLEANUP_S: Final = 20.0
+"""How long an interrupted run may take to undo its faults."""
+
+
+class CommitTester(msgspec.Struct, frozen=True, kw_only=True):
+    """Tests the commits of `clone` until `end_s` of the monotonic clock."""
+
+    clone: Clone
+    request: Request
+    original: Path
+    """The folder of the project in the user's checkout."""
+    build: str
+    build_folder: Path
+    logs: Path
+    end_s: float
+
+    def test(self, commit: str, clean_needed: int | None) -> TestedCommit:
+        """See `commands.campaign.bisect.bisection.TestCommit`. Raises OutOfTime."""
+        log = self.logs / f"{commit[:12]}.log"
+        log.write_bytes(b"")
+        self.clone.check_out(commit)
+        self.build_folder.mkdir(parents=True, exist_ok=True)
+        if self.build and self._call(["sh", "-c", f"exec </dev/null\n{self.build}"], log):
+            runs = Runs(error="it does not build")
+        else:
+            self._add_missing_files()
+            runs = self._runs(clean_needed, log)
+        return TestedCommit(
+            commit=commit,
+            subject=self.clone.subject(commit),
+            mark=mark_of(runs, clean_needed or 1) or "skip",
+            runs=runs,
+            log=str(log),
+        )
+
+    def _add_missing_files(self) -> None:
+        """Copy what a test needs and the commit lacks: a test is often younger than its bug, and
+        secrets are in no commit. Never copy what a build makes, which would be today's program.
+        """
+        project = self.request.project
+        modules = [name for name in project.files if name.endswith(".py")]
+        for name in {project.main, *project.extensions.values(), *project.private, *modules}:
+            source, target = self.original / name, Path(self.request.root, name)
+            is_program = name in (project.executable or ()) and name not in modules
+            if source.is_file() and not is_program and not os.path.lexists(target):
+                target.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(source, target)
+
+    def _runs(self, clean_needed: int | None, log: Path) -> Runs:
+        file = self.clone.folder.with_name("request.json")
+        request = msgspec.structs.replace(self.request, clean_needed=clean_needed)
+        file.write_bytes(msgspec.json.encode(request))
+        answer = file.with_name(ANSWER_FILE)
+        answer.unlink(missing_ok=True)
+        code = f"from {run_commit.__module__} import run_commit; run_commit({str(file)!r})"
+        exit_code = self._call([sys.executable, "-P", "-c", code], log)
+        if not answer.exists():
+            return Runs(error=f"its runs ended with exit code {exit_code}")
+        return msgspec.json.decode(answer.read_bytes(), type=Runs)
+
+    def _call(self, command: Sequence[str], log: Path) -> int:
+        """Run `command` and return its exit code. Raises OutOfTime."""
+        with (
+            log.open("ab") as output,
+            subprocess.Popen(
+                command,
+                cwd=self.build_folder,
+                env=own_environment(),
+                stdin=subprocess.PIPE,
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
+            ) as process,
+        ):
+            try:
+                return process.wait(max(0.0, self.end_s - time.monotonic()))
+            except subprocess.TimeoutExpired:
+                raise OutOfTime from None
+            finally:
+                if process.returncode is None:
+                    _end(process)
+
+
+def _end(process: subprocess.Popen[bytes]) -> None:
+    try:
+        with suppress(subprocess.TimeoutExpired, ProcessLookupError):
+            os.killpg(process.pid, signal.SIGTERM)
+            process.wait(_CLEANUP_S)
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)

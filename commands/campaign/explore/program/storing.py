@@ -1,0 +1,31 @@
+"""Run an exploration in a new folder of the store, and write its result and its page there."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+
+from commands.campaign.explore.program.exploration import Explorer, Request
+from commands.campaign.run.progress import ShowProgress
+from commands.campaign.run.store_check import check_store
+from commands.campaign.run.timestamps import start_time_now
+from harness.records.crash_causes import Exploration
+from harness.store import Store, folder_name, write_atomically
+
+
+def explore_and_store(request: Request, store: Path, progress: ShowProgress) -> Exploration:
+    """Explore, and store the result with its page."""
+    check_store(store)
+    folder = Store(store).new_folder(folder_name(f"explore-{request.name}"), start_time_now())
+    explorer = Explorer(request, folder)
+    with explorer.workers, progress("crash states", 0) as bar:
+        exploration = explorer.explore(bar.at)
+        # Imported this late, because every module makes each fork of a check slower.
+        from reports.crash_page import render_crash_page  # noqa: PLC0415
+
+        exploration.report = str(folder / "report.html")
+        results = msgspec.json.format(msgspec.json.encode(exploration))
+        write_atomically(folder / "results.json", results + b"\n")
+        write_atomically(Path(exploration.report), render_crash_page(exploration).encode())
+    return exploration

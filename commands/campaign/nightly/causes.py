@@ -1,0 +1,65 @@
+"""What an entry does about its causes, before and after its own runs.
+
+It first tries the reproducers of its known causes. After its own runs, each new cause is shrunk and
+its rate is measured: by the next night the program may have been fixed.
+"""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+from commands.campaign.nightly.entry import LOG_FILE
+from commands.campaign.nightly.reproducer_process import REPRODUCERS_SHARE, run_reproducers
+from commands.campaign.nightly.shrinking import causes_to_shrink, shrink_cause
+from commands.campaign.run.places import Say
+from commands.campaign.run.progress import Progress
+from harness.history.shown import printable
+from harness.records.accept_file import add_accepted
+from harness.records.night_causes import STATES
+from harness.records.night_folder import NightFolder
+from harness.records.night_memory import RATES, RECHECK, causes_of_step, observation_file
+from harness.records.night_plan import NightPlan
+from reports.night_page import write_pages
+
+
+def try_known_causes(
+    plan: NightPlan, number: int, night: NightFolder, bar: Progress, notice: Say
+) -> float:
+    """Try the reproducers of an entry whose own runs have not begun; return the budget used."""
+    step, folder, began_s = plan.steps[number], night.step(number), time.monotonic()
+    causes = [cause for cause in causes_of_step(step.name, folder) if cause.example.can_run]
+    if not causes or not step.scenarios or (folder / LOG_FILE).exists():
+        return 0.0
+    # If the time is too short for all, those come first that have waited longest.
+    causes.sort(key=lambda cause: (STATES.index(cause.state), cause.last_seen.night))
+    bar.say(f"{step.name}: trying the reproducers of its known causes ({len(causes)})")
+    run_reproducers(plan, number, night, causes, RECHECK, notice=notice)
+    return min(time.monotonic() - began_s, REPRODUCERS_SHARE * step.budget_s)
+
+
+def study_causes(
+    plan: NightPlan, number: int, night: NightFolder, bar: Progress, notice: Say
+) -> None:
+    """Shrink the runs that have become reproducers tonight, and measure their rates, unless that is
+    done. With ``--accept-all``, write all causes of the entry to its file.
+    """
+    step, folder = plan.steps[number], night.step(number)
+    if not step.scenarios:
+        return
+    causes = [cause for cause in causes_of_step(step.name, folder) if cause.example.can_run]
+    causes = [cause for cause in causes if cause.example_night == night.path.name]
+    if causes and not observation_file(folder, RATES).exists():
+        if plan.shrink_s and step.expect != "invalid":
+            for cause in causes_to_shrink(causes):
+                shrink_cause(plan, cause, night, bar)
+                write_pages(plan, night)
+        bar.say(f"{step.name}: measuring how often its new reproducers fail ({len(causes)})")
+        run_reproducers(plan, number, night, causes, RATES, notice=notice)
+    if step.accepts_all:  # only now, because the reproducers may have met further causes
+        accepted = [
+            cause for cause in causes_of_step(step.name, folder) if cause.state == "accepted"
+        ]
+        lines = [line for cause in accepted for line in cause.example.accept_lines]
+        for line in add_accepted(Path(step.accept), lines):
+            bar.say(f"added to {step.accept}: {printable(line)}")

@@ -1,0 +1,205 @@
+"""One entry of a night. It has a process of its own, so that its failure affects no other entry.
+
+Its output goes to the entry's log, each finished run leaves a line in the entry's folder, and
+``error.txt`` says why it failed.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+import traceback
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from commands.campaign.nightly.exploration import explore_entry
+from commands.campaign.nightly.observer import Observer
+from commands.campaign.nightly.processes import lead_session, restart_as_root
+from commands.campaign.nightly.search_progress import search_progress
+from commands.campaign.project.extensions import reload
+from commands.campaign.run.places import Say, ignore
+from commands.campaign.run.process_note import inherited_note, writing_note
+from commands.campaign.run.timestamps import start_time_now
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.dask_pool import LOCAL
+from commands.campaign.search.job import run_seeds
+from commands.campaign.search.joint_workloads import joined
+from commands.campaign.search.many_seeds import SearchState
+from commands.campaign.search.planner import SearchMode
+from commands.campaign.search.run_record import RunRecord, result_of
+from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.single_run import prepare, run_seed
+from commands.campaign.systems.supported_workloads import Probe
+from harness.errors import HarnessError, UserMistake
+from harness.records.crash_causes import Exploration
+from harness.records.night_folder import read_runs, write_run
+from harness.records.night_memory import OWN_RUNS, observation_file
+from harness.records.night_plan import Step
+from harness.records.night_progress import run_line
+from harness.run_result import Summary
+from harness.scenario import Scenario
+from harness.store import RunFolder, Store, open_run
+from harness.user_files import mistake_in_file, words_of
+from reports.loading import write_report
+
+ERROR_FILE = "error.txt"
+LOG_FILE = "log.txt"
+
+
+class EntryOutput(NamedTuple):
+    """The functions that print an entry's log. They are pickled for its process."""
+
+    say: Say
+    search: Callable[[Summary], None]
+    exploration: Callable[[Exploration], None]
+
+
+def run_entry(
+    step: Step,
+    seed: int,
+    store: Path,
+    folder: Path,
+    scheduler: str = "",
+    *,
+    output: EntryOutput,
+    files: tuple[list[str], list[str], dict[str, str]] = ([], [], {}),
+    note: str = "",
+    began_s: float | None = None,
+) -> None:
+    """Run the scenarios of `step` that are not finished in `folder`. Exit with 0, or with 1 and an
+    ``error.txt``.
+
+    `seed` is the first seed if the step names none. A search uses the workers of `scheduler`, if
+    there is one. `files` are the workloads and nemeses of `registered_files`. `note` is the
+    path of a `ProcessNote`; the budget counts from `began_s` (`time.time`).
+    """
+    lead_session(folder / LOG_FILE)
+    began_s = began_s or time.time()
+    try:
+        if step.explore is not None:
+            write_run(folder, 0, explore_entry(step, store, folder, output.exploration))
+            return
+        runs_here = step.kind == "run" or scheduler in ("", LOCAL)
+        isolates = any(
+            subject_of(scenario.system).needs_namespaces(scenario.world)
+            for scenario in step.scenarios
+        )
+        if runs_here and isolates:
+            note = inherited_note(note)
+            again = partial(run_entry, step, seed, store, folder, scheduler, output=output)
+            restart_as_root(partial(again, files=files, note=note, began_s=began_s))
+        with writing_note(note):
+            reload(*files)
+            done = read_runs(folder)
+            for number, scenario in enumerate(step.scenarios):
+                if number in done and not done[number].interrupted:
+                    continue
+                seeded = msgspec.structs.replace(scenario, seed=seed) if step.fresh else scenario
+                file = observation_file(folder, f"{OWN_RUNS}-{number}")
+                observer = Observer(step, seeded, file)
+                summary = _run_scenario(
+                    step,
+                    seeded,
+                    store,
+                    folder,
+                    scheduler,
+                    began_s=began_s,
+                    observer=observer,
+                    output=output,
+                )
+                observer.add_program(summary.run)
+                observer.write()
+                stored = open_run(Path(summary.run))
+                write_report(stored)
+                write_run(folder, number, run_line(summary, _latencies_ns(stored)))
+    except KeyboardInterrupt:
+        sys.exit(1)
+    except Exception as error:  # noqa: BLE001 - reported to the parent in a file
+        traceback.print_exc()
+        expected = isinstance(error, HarnessError)
+        message = str(error) if expected else mistake_in_file(error) or words_of(error)
+        (folder / ERROR_FILE).write_text(message, encoding="utf-8")
+        sys.exit(1)
+
+
+def _latencies_ns(run: RunFolder) -> list[int]:
+    """Return the latencies of the successful operations in ascending order."""
+    invoked: dict[int, int] = {}
+    latencies = []
+    for operation in run.read_history().operations:
+        if operation.type == "invoke":
+            invoked[operation.process] = operation.time_ns
+        elif operation.type == "ok" and operation.process in invoked:
+            latencies.append(operation.time_ns - invoked[operation.process])
+    return sorted(latencies)
+
+
+def _run_scenario(
+    step: Step,
+    scenario: Scenario,
+    store: Path,
+    folder: Path,
+    scheduler: str,
+    *,
+    began_s: float,
+    observer: Observer,
+    output: EntryOutput,
+) -> Summary:
+    prepare(scenario, output.say)
+    if step.kind == "run":
+        summary = run_seed(scenario, Store(store), start_time_now())
+        observer.add_own_run(result_of(Attempt(0, scenario), summary, summary.run).record)
+        return summary
+    workloads = (
+        _all_workloads(step, scenario, Store(store), output.say) if step.all_workloads else ()
+    )
+    with search_progress(folder) as (records, spent_s, write_down):
+
+        def remember(record: RunRecord, spent_s: float) -> None:
+            write_down(record, spent_s)
+            observer.add_own_run(record)
+
+        for record in records:
+            observer.add_own_run(record)
+        summary = run_seeds(
+            scenario,
+            Store(store),
+            start_time_now(),
+            seeds=None,
+            budget_s=step.budget_s,
+            jobs=0,
+            stop_at_first=not step.keep_going,
+            progress=ignore,
+            mode=SearchMode(
+                profiles=step.chosen is not None,
+                chosen=step.chosen or frozenset(),
+                workloads=workloads,
+                needs_all_guarantees=True,
+            ),
+            memory=SearchState(records, spent_s + time.time() - began_s, remember),
+            scheduler=scheduler,
+            say=output.say,
+        )
+    output.search(summary)
+    return summary
+
+
+def _all_workloads(step: Step, scenario: Scenario, store: Store, say: Say) -> tuple[str, ...]:
+    """Return the workloads at which seeds take turns, as in ``reprise search`` without one."""
+    subject = subject_of(scenario.system)
+    probe = Probe(prepare=prepare, store=store, start_time=start_time_now())
+    names = []
+    for workload in subject.searching.workloads(scenario, probe):
+        try:
+            subject.check(msgspec.structs.replace(scenario, workload=workload))
+            names.append(workload)
+        except UserMistake as mistake:  # an option may belong to another workload
+            say(f"{workload} is left out: {mistake}")
+    # A joint run would have the given number of clients for each of its workloads.
+    if "concurrency" in (step.chosen or ()):
+        return tuple(names)
+    return joined(tuple(names), subject.searching.workloads_apart(scenario))

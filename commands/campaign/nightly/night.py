@@ -1,0 +1,131 @@
+"""The course of a night: run the entries of a plan one after the other, and write its pages.
+
+The outcome of each entry goes to a journal, so that the same command continues an interrupted
+night. The pages are written after every entry, so that an interrupted night has them too.
+"""
+
+from __future__ import annotations
+
+import time
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from commands.campaign.extras import fetch_plotting
+from commands.campaign.nightly.causes import study_causes, try_known_causes
+from commands.campaign.nightly.entry import LOG_FILE, EntryOutput
+from commands.campaign.nightly.entry_budget import run_within_budget
+from commands.campaign.nightly.project import Build, inputs_of
+from commands.campaign.nightly.pruning import prune
+from commands.campaign.nightly.webhook import post_summary
+from commands.campaign.run.places import Say
+from commands.campaign.run.progress import Progress, ShowProgress
+from harness.records.night_folder import START_FORMAT, NightFolder, nights_of, open_night
+from harness.records.night_memory import restore_reproducers, save_memory
+from harness.records.night_plan import NightPlan
+from harness.records.night_progress import Begun, Done, Ended, Outcome, Stopped, given_up
+from reports.night_page import view_of, write_pages
+
+
+class NightOutput(NamedTuple):
+    """How the command shows a night."""
+
+    progress: ShowProgress
+    notice: Say
+    """Prints a warning, even if no progress is shown."""
+    entry: EntryOutput
+
+
+def run_night(
+    plan: NightPlan, built: Build, store: Path, scheduler: str, output: NightOutput
+) -> NightFolder:
+    """Run a new night of `plan`, or continue the one that was interrupted; return its folder."""
+    restore_reproducers(store, plan.name)
+    now = datetime.now(UTC)
+    start_time = now.strftime(START_FORMAT)
+    inputs = inputs_of(plan, store)
+    night = open_night(store, plan.name, plan.text, int(now.timestamp()), start_time, inputs=inputs)
+    with night.writing() as journal, output.progress("nightly", len(plan.steps)) as bar:
+        if plan.build:
+            (night.path / "build.txt").write_text(built.output, encoding="utf-8")
+        if built.failure:
+            _fail_entries(plan, night, journal, built)
+        _run_entries(plan, night, journal, bar, store=store, scheduler=scheduler, output=output)
+    return night
+
+
+def _fail_entries(plan: NightPlan, night: NightFolder, journal: Any, built: Build) -> None:
+    """End the entries that are left. After a failed build they would test yesterday's program."""
+    for number in sorted(range(len(plan.steps)) - night.progress().outcomes.keys()):
+        (night.step(number) / LOG_FILE).write_text(built.output, encoding="utf-8")
+        journal.write(Done(number, Outcome(state="failed", wall_s=0.0, words=built.failure)))
+
+
+def _run_entries(
+    plan: NightPlan,
+    night: NightFolder,
+    journal: Any,
+    bar: Progress,
+    *,
+    store: Path,
+    scheduler: str,
+    output: NightOutput,
+) -> None:
+    """Run the entries that are not finished. The pages are written after Ctrl-C too."""
+    progress = night.progress()
+    if progress.attempts:
+        bar.say(
+            f"continuing {night.path}, {len(progress.outcomes)} of {len(plan.steps)} entries done"
+        )
+    for number, step in enumerate(plan.steps):
+        if number in progress.outcomes:
+            study_causes(plan, number, night, bar, output.notice)
+            continue
+        bar.at(number, step.name)
+        outcome = given_up(progress.attempts.get(number, 0))
+        try:
+            if outcome is None:
+                journal.write(Begun(number))
+                spent_s = try_known_causes(plan, number, night, bar, output.notice)
+                folder = night.step(number)
+                outcome = run_within_budget(
+                    step,
+                    progress.began_s,
+                    store,
+                    folder,
+                    scheduler,
+                    output=output.entry,
+                    spent_s=spent_s,
+                )
+        except KeyboardInterrupt:
+            journal.write(Stopped(number))
+            write_pages(plan, night)
+            raise
+        journal.write(Done(number, outcome))
+        write_pages(plan, night)
+        [row] = [row for row in view_of(plan, night).rows if row.number == number]
+        bar.say(f"{step.name}: {row.grade} in {outcome.wall_s:.1f} s")
+        study_causes(plan, number, night, bar, output.notice)
+        save_memory(store, plan.name, has_ended=False)
+    journal.write(Ended())
+    save_memory(store, plan.name)
+    write_pages(plan, night)
+    _finish_night(plan, night, store, bar)
+    bar.at(len(plan.steps), "done")
+
+
+def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progress) -> None:
+    """Draw the trends, delete old runs that passed, and send the summary, as the plan says."""
+    if len(nights_of(store, plan.name)) > 1 and fetch_plotting():
+        from reports.results.nights import write_trends  # noqa: PLC0415 - needs the extra
+
+        if write_trends(store, plan.name, night.path / "trends.png"):
+            write_pages(plan, night)
+    if plan.keep_s:
+        pruned = prune(store, plan.name, plan.keep_s, time.time())
+        bar.say(
+            f"deleted {pruned.deleted} old runs that passed; kept {pruned.kept} that show a failure"
+        )
+    if plan.webhook:
+        failure = post_summary(plan.webhook, night.summary.read_text(encoding="utf-8"))
+        bar.say(f"the summary was not sent: {failure}" if failure else "the summary was sent")

@@ -1,0 +1,96 @@
+"""Run the reproducers of an entry in a child process, within their share of its budget."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from commands.campaign.nightly.observer import Observer
+from commands.campaign.nightly.processes import lead_session, restart_as_root, succeeds_in_process
+from commands.campaign.nightly.reproducers import Reproducers
+from commands.campaign.project.extensions import register_named, registered_files, reload
+from commands.campaign.project.systems import load_system
+from commands.campaign.run.places import Say
+from commands.campaign.run.timestamps import start_time_now
+from commands.campaign.search.budget import slack_of
+from commands.campaign.search.runner import Runner
+from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.known_names import known
+from harness.records.night_causes import KnownCause
+from harness.records.night_folder import NightFolder
+from harness.records.night_memory import RATES, causes_of_step, memory_folder, observation_file
+from harness.records.night_plan import NightPlan, Step
+from harness.store import Store
+
+REPRODUCERS_LOG = "reproducers.txt"
+REPRODUCERS_SHARE: Final = 1 / 3
+"""The share of an entry's budget that its reproducers may take."""
+REPRODUCERS_MIN_S: Final = 10.0
+"""They get this time even if the budget is shorter, because a run that is cut off is useless."""
+
+
+def run_reproducers(
+    plan: NightPlan,
+    number: int,
+    night: NightFolder,
+    causes: Sequence[KnownCause],
+    part: str,
+    *,
+    notice: Say,
+) -> None:
+    """Try the reproducers of `causes`, as this `part` of the work of the entry `number`."""
+    step, folder = plan.steps[number], night.step(number)
+    share_s = max(REPRODUCERS_SHARE * step.budget_s, REPRODUCERS_MIN_S)
+    call = partial(
+        try_reproducers,
+        step,
+        causes,
+        observation_file(folder, part),
+        # The memory's copy comes first: the user may shrink the other, which changes its rate.
+        places=[memory_folder(night.store, plan.name) / "runs", night.store],
+        end_s=time.time() + share_s,
+        are_seen=part == RATES,
+        files=registered_files(),
+    )
+    if not succeeds_in_process(call, share_s + slack_of(share_s)):
+        notice(f"{step.name}: its reproducers did not end; see {folder / REPRODUCERS_LOG}")
+
+
+def try_reproducers(
+    step: Step,
+    causes: Sequence[KnownCause],
+    file: Path,
+    *,
+    places: Sequence[Path],
+    end_s: float,
+    are_seen: bool,
+    files: tuple[list[str], list[str], dict[str, str]],
+) -> None:
+    """Run the reproducers of `causes` until `end_s`, and write the observation to `file`.
+
+    They are looked for in `places`, the last of which is the store. For `are_seen`, see
+    `Reproducers.try_all`.
+    """
+    lead_session(file.with_name(REPRODUCERS_LOG))
+    today = step.scenarios[0]
+    if any(subject_of(today.system).needs_namespaces(cause.example.world) for cause in causes):
+        again = partial(try_reproducers, step, causes, file, places=places, end_s=end_s)
+        restart_as_root(partial(again, are_seen=are_seen, files=files))
+    reload(*files)
+    if step.all_workloads:  # the system of another entry may have a workload of the same name
+        register_named(load_system(today.system), today.system)
+    reproducers = Reproducers(
+        today=today,
+        causes=causes_of_step(step.name, file.parent),
+        places=places,
+        known=known(),
+        runner=Runner(Store(places[-1]), start_time_now()),
+        observer=Observer(step, today, file),
+        end_s=end_s,
+    )
+    with suppress(KeyboardInterrupt):
+        reproducers.try_all(causes, are_seen=are_seen)

@@ -1,0 +1,85 @@
+"""Choose the new causes that a night shrinks, and shrink each in a child process."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Sequence
+from functools import partial
+from itertools import zip_longest
+from pathlib import Path
+from typing import Final
+
+from commands.campaign.nightly.processes import (
+    SEARCH_GRACE_S,
+    lead_session,
+    restart_as_root,
+    succeeds_in_process,
+)
+from commands.campaign.project.copies import choose_copy
+from commands.campaign.repeating.interface import Job
+from commands.campaign.run.places import ignore
+from commands.campaign.run.progress import Progress, no_progress
+from commands.campaign.subjects.catalogue import subject_of_run
+from commands.campaign.subjects.known_names import known_in
+from harness.checkers.traits import PROMISES
+from harness.errors import HarnessError
+from harness.history.shown import printable
+from harness.records.night_causes import KnownCause
+from harness.records.night_folder import NightFolder
+from harness.records.night_plan import NightPlan
+from harness.records.night_sightings import shrunk_for
+from harness.store import RunFolder, open_run
+from reports.verdicts import shrink_command
+
+SHRUNK_MAX: Final = 5
+"""So many causes of an entry are shrunk in a night. One lost write can break a dozen rules."""
+
+
+def causes_to_shrink(causes: Sequence[KnownCause]) -> list[KnownCause]:
+    """Choose up to `SHRUNK_MAX` causes, the gravest first, but each kind of promise in turn."""
+    failing = [cause for cause in causes if cause.state != "accepted"]
+    kinds = [
+        [cause for cause in failing if cause.example.promise == promise] for promise in PROMISES
+    ]
+    return [cause for turn in zip_longest(*kinds) for cause in turn if cause][:SHRUNK_MAX]
+
+
+def shrink_cause(plan: NightPlan, cause: KnownCause, night: NightFolder, bar: Progress) -> None:
+    """Shrink the reproducer of `cause`, unless that is done or not possible."""
+    run = RunFolder(night.store / cause.example.run)
+    if not run.results.exists() or shrunk_for(run, cause.signature):
+        return
+    if not shrink_command(run.read_results()) and cause.example.world != "sim":
+        return  # real nodes of the reference cluster cannot be replayed
+    bar.say(f"{cause.entry}: shrinking {cause.example.run} for {printable(cause.signature)}")
+    log = night.path / "shrink.txt"
+    call = partial(shrink_run, run.path, plan.shrink_s, log, cause.signature)
+    if not succeeds_in_process(call, plan.shrink_s + SEARCH_GRACE_S):
+        bar.say(f"{cause.entry}: not shrunk; see {log}")
+
+
+def shrink_run(run: Path, budget_s: float, log: Path, cause: str = "") -> None:
+    """Shrink the failing run in the folder `run` for `cause`, and write the page of the result."""
+    lead_session(log)
+    folder = open_run(run)
+    world = folder.read_results().world
+    if subject_of_run(folder).needs_namespaces(world):
+        restart_as_root(partial(shrink_run, run, budget_s, log, cause))
+    copy = choose_copy(folder)
+    # The entry has prepared the world.
+    job = Job(
+        run=folder,
+        copy=copy,
+        known=known_in(folder, copy),
+        progress=no_progress,
+        prepare=ignore,
+        cause=cause,
+    )
+    try:
+        conclusion = subject_of_run(folder).repeating.shrink(job, budget_s, os.cpu_count() or 1)
+    except HarnessError as error:
+        sys.exit(str(error))
+    if conclusion.end == "interrupted":
+        sys.exit("interrupted")  # without the page, which says that the run is shrunk
+    conclusion.write_pages()

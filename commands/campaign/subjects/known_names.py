@@ -1,0 +1,44 @@
+"""The names that a scenario may contain: workloads, worlds, nemeses, faults and seeded bugs."""
+
+# ruff: noqa: PLC0415 - `--help` needs the constants, and must not load the catalogues
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from commands.campaign.project.copies import ProgramCopy
+    from harness.scenario import Known
+    from harness.store import RunFolder
+
+
+WORLDS: Final = ("sim", "local", "docker", "ssh")
+"""The worlds that a scenario can run in."""
+COMPATS: Final = ("original",)
+
+
+def known() -> Known:
+    """Return every name that a scenario may contain."""
+    from cluster.reference.bugs.catalogue import CATALOGUE
+    from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, Known
+    from nemesis.catalogue import NEMESES, OPERATIONS
+    from workloads.catalogue import WORKLOADS
+
+    return Known(
+        workloads=frozenset(WORKLOADS),
+        worlds=frozenset(WORLDS),
+        nemeses=frozenset(NEMESES) | {NO_NEMESIS, ALL_NEMESES, SURVIVABLE},
+        bugs=frozenset(CATALOGUE),
+        compats=frozenset(COMPATS),
+        faults=frozenset(OPERATIONS),
+    )
+
+
+def known_in(run: RunFolder, copy: ProgramCopy | None = None) -> Known:
+    """Return every name that the scenario of a stored run may contain, those of its files included.
+
+    These are loaded from `copy`, by default the one that `choose_copy` returns.
+    """
+    from commands.campaign.project.copies import choose_copy
+
+    (copy or choose_copy(run)).register(run)
+    return known()
