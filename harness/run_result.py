@@ -17,6 +17,7 @@ from harness.checkers.checker import Valid
 from harness.checkers.finding import STIMULUS, Finding
 from harness.checkers.run.cut_off import BUDGET
 from harness.checkers.stored_traits import stored_traits
+from harness.old_results import RESULT_UPGRADES, SUMMARY_UPGRADES
 from harness.typed_record import Record
 
 
@@ -38,7 +39,7 @@ class CheckerResult(_Judged):
     """The checker whose verdict this repeats, under a name that results have always had."""
 
 
-class RunResult(_Judged):
+class RunResult(_Judged, upgrades=RESULT_UPGRADES):
     """The content of a run's ``results.json``. `evidence` has the findings of all checkers, the
     first of each kind before the others.
     """
@@ -56,6 +57,8 @@ class RunResult(_Judged):
     compat: str = ""
     environment: dict[str, str] = {}
     """The versions of the code and of what it ran on."""
+    code_version: str = ""
+    """The first of these. It has no key of its own."""
     notes: list[list[Any]] = []
     fingerprint: str = ""
     """A hash of everything that happened in a simulated run; empty for a real one."""
@@ -92,7 +95,7 @@ class RunResult(_Judged):
     """Of a compose file: the nodes of each service, the image id of each node, and its notes."""
     versions: dict[str, list[list[Any]]] = {}
     workload_rules: int = 0
-    """See `harness.scenario.WORKLOAD_RULES`; 0 if a release stored the run that did not say."""
+    """See `harness.scenario.WORKLOAD_RULES`."""
     promise: str = ""
     promise_source: str = ""
     disk_rule: str = ""
@@ -112,7 +115,7 @@ class RunResult(_Judged):
 
     @property
     def sightings(self) -> list[Sighting]:
-        """All its causes, accepted or not; none if an earlier release has stored it."""
+        """All its causes, accepted or not."""
         return msgspec.convert(self.get("sightings", []), list[Sighting])
 
     @property
@@ -186,7 +189,7 @@ class RunResult(_Judged):
         return record
 
 
-class Summary(RunResult):
+class Summary(RunResult, upgrades=SUMMARY_UPGRADES):
     """What ``run`` and ``search`` print: a stored run with its folder, or the most interesting run
     of a search with the verdict and the totals of all seeds.
     """

@@ -27,6 +27,7 @@ from cluster.worlds.linux.sparse_files import dig_holes
 from cluster.worlds.log_cutting import cut_logs
 from harness.errors import UserMistake
 from harness.history.journal import History, load_history
+from harness.old_traces import upgraded_event
 from harness.run_result import RunResult
 from harness.version import FORMAT
 
@@ -43,25 +44,6 @@ _DISKS = ("data", "disk", "kept")
 
 _trace_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
 _lines: msgspec.json.Decoder[list[Any]] = msgspec.json.Decoder(list[Any])
-
-_ADDED_FIELDS: dict[tuple[str, int], tuple[int, list[Any]]] = {
-    ("committed", 7): (3, [0, 0, []]),
-    ("fault", 7): (3, [0]),
-    ("installed", 7): (3, [""]),
-    ("snapshot", 8): (4, [-1, []]),
-    ("snapshot", 9): (5, [[]]),
-}
-"""(kind, length) of a trace event written by an earlier release -> position and values of the
-fields that were added since.
-"""
-
-
-def _upgraded(event: list[Any]) -> list[Any]:
-    """Return a stored event with the fields that were added after it was written."""
-    if event and (added := _ADDED_FIELDS.get((event[0], len(event)))):
-        place, values = added
-        return [*event[:place], *values, *event[place:]]
-    return event
 
 
 class NotARunFolder(UserMistake):
@@ -144,7 +126,8 @@ class RunFolder:
         except msgspec.MsgspecError as error:
             try:
                 return [
-                    msgspec.convert(_upgraded(line), Event) for line in _lines.decode_lines(content)
+                    msgspec.convert(upgraded_event(line), Event)
+                    for line in _lines.decode_lines(content)
                 ]
             except msgspec.MsgspecError:
                 raise NotARunFolder(f"{self.trace} is damaged: {error}") from None

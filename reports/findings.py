@@ -197,7 +197,8 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     what, *sentences = named_finding(str(found.get("what", "no description"))).split("\n")
     if found.get("summary"):
         what, sentences = summary(found), [what.split(";", 1)[0].rstrip(":")]
-    # The findings of earlier releases do not say which files can explain them.
+    # The findings of earlier releases do not say which files can explain them. Only history and
+    # trace tell that, so `harness.checkers.old_findings` cannot add it.
     lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
     files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
     unsynced = unsynced_sentence(files, mounted=not context.simulated)

@@ -153,9 +153,9 @@ def _accepted_lines(summary: Summary) -> list[str]:
 def _how_to_accept(summary: Summary) -> list[str]:
     """Return the entries for the causes of a failure. None is wrapped, so that it can be copied."""
     groups = summary.causes or groups_of_run(summary, accepted=False)
-    known = dict.fromkeys(group.get("known", "") for group in groups)
+    known = dict.fromkeys(group["known"] for group in groups)
     lines = [line for words in known for line in _wrapped("  known:     ", words)]
-    entries = [entry for group in groups for entry in group.get("entries", ())]
+    entries = [entry for group in groups for entry in group["entries"]]
     if entries:
         lines.append("  accept:    give --accept FILE --accept-all, or write into that file:")
         lines += [f"    {entry}" for entry in entries[:CAUSES_SHOWN]]
@@ -361,8 +361,7 @@ def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> lis
     lines: list[str] = []
     shown: Counter[bool] = Counter()
     for group in groups:
-        # The summaries of earlier releases have the verdict only at the end of the cause.
-        is_unknown = group.get("valid", group["cause"].rpartition(": ")[2]) == UNKNOWN
+        is_unknown = group["valid"] == UNKNOWN
         if group["run"] or shown[is_unknown] < CAUSES_SHOWN:
             shown[is_unknown] += 1
             cause = named_cause(group["cause"])

@@ -3,13 +3,14 @@
 # ruff: noqa: RUF012 - `Record` copies a default whenever it returns it
 from typing import Any, Final
 
+from harness.checkers.old_findings import FINDING_UPGRADES
 from harness.typed_record import Record
 
 STIMULUS: Final = "stimulus"
 """The `Finding.invariant` of a run that has not tested what it was meant to."""
 
 
-class Finding(Record):
+class Finding(Record, upgrades=FINDING_UPGRADES):
     """The fields that Reprise acts on. Pages list any further ones as they are."""
 
     checker: str = ""

@@ -51,7 +51,8 @@ class Cause(msgspec.Struct, frozen=True):
     def is_shown_by(self, found: Finding) -> bool:
         """Return whether a finding has this cause.
 
-        Earlier releases stored no messages, so a cause without one stands for any.
+        A cause without a message stands for any. A replay needs this rule to match the failure of
+        an earlier release, which stored no messages.
         """
         other = cause_in(found)
         return (
@@ -70,11 +71,10 @@ class Cause(msgspec.Struct, frozen=True):
 def cause_in(fields: Mapping[str, Any]) -> Cause:
     """Return the cause of one finding."""
     found = Finding.of(fields)
-    # Earlier releases stored the findings of users unchecked, so a field may be no text.
-    anomaly, message = str(found.signed_as or found.invariant), str(found.message)
+    anomaly, message = found.signed_as or found.invariant, found.message
     if not anomaly:
         # Its author's words are all that tells it from the other findings of its checker.
-        message = message or without_particulars(str(found.what).partition("\n")[0])
+        message = message or without_particulars(found.what.partition("\n")[0])
     # A program that refuses to start has one bug, whether a kill or a power loss came before.
-    code_point = "" if anomaly == _EXIT else str(found.crash_point)
-    return Cause(str(found.checker), anomaly or UNNAMED, code_point, message)
+    code_point = "" if anomaly == _EXIT else found.crash_point
+    return Cause(found.checker, anomaly or UNNAMED, code_point, message)

@@ -18,6 +18,7 @@ from typing import Final, Literal
 import msgspec
 
 from harness.checkers.checker import Valid
+from harness.records.old_crash_causes import hang_s_in
 from harness.store import NotARunFolder, write_atomically
 from harness.version import FORMAT
 
@@ -161,6 +162,9 @@ def cause_folder(path: Path) -> Path | None:
 def read_cause(folder: Path) -> StoredCause:
     """Read ``cause.json``. Raises NotARunFolder."""
     try:
-        return msgspec.json.decode((folder / _CAUSE_FILE).read_bytes(), type=StoredCause)
+        stored = msgspec.json.decode((folder / _CAUSE_FILE).read_bytes(), type=StoredCause)
     except msgspec.MsgspecError as error:
         raise NotARunFolder(f"{folder / _CAUSE_FILE} is damaged: {error}") from None
+    if not stored.cause.message:
+        stored.cause.hang_s = hang_s_in(stored.cause.symptom) or stored.cause.hang_s
+    return stored

@@ -68,7 +68,7 @@ class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
     hits: int = 0
     """How many of the runs of `Observation.search` had it."""
     is_rough: bool = False
-    """Whether an earlier release has stored it, whose signatures may lack their message."""
+    """Whether its signature may lack its message, see `harness.records.old_nights`."""
 
     @property
     def can_run(self) -> bool:

@@ -12,7 +12,6 @@ it lacks. So a kill loses nothing, and either the nights or this folder may be d
 from __future__ import annotations
 
 import shutil
-from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -23,7 +22,7 @@ from harness.errors import UserMistake
 from harness.records.night_causes import KnownCause, Memory, after_night
 from harness.records.night_evidence import Observation
 from harness.records.night_folder import NightFolder, copy_run, nights_of
-from harness.records.night_sightings import observation_of_old_entry
+from harness.records.old_nights import observations_from_journal
 from harness.store import write_atomically
 from harness.toml_reader import NotToml, parse_toml
 
@@ -51,7 +50,7 @@ def read_observation(file: Path) -> Observation:
 
 
 def observations_of(night: NightFolder) -> list[Observation]:
-    """Return those that `night` has stored. Earlier releases stored none."""
+    """Return those that `night` has stored."""
     return [read_observation(file) for file in sorted(night.path.glob("steps/*/causes-*.json"))]
 
 
@@ -66,7 +65,8 @@ def read_memory(store: Path, plan: str) -> Memory:
         if night.path.name not in known:
             entries = _planned_entries(night)
             expects = {name: entry.get("expect", "valid") for name, entry in entries.items()}
-            memory = after_night(memory, night.path.name, expects, _observations(night, entries))
+            observations = observations_of(night) or observations_from_journal(night, entries)
+            memory = after_night(memory, night.path.name, expects, observations)
     return memory
 
 
@@ -146,15 +146,3 @@ def _planned_entries(night: NightFolder) -> dict[str, Any]:
         entries = parse_toml(night.plan.read_text(encoding="utf-8"))["entries"]
         return {entry["name"]: entry for entry in entries}
     return {}
-
-
-def _observations(night: NightFolder, entries: Mapping[str, Any]) -> list[Observation]:
-    if stored := observations_of(night):
-        return stored
-    outcomes = night.progress().outcomes
-    return [
-        observation_of_old_entry(night, entry, run)
-        for number, entry in enumerate(entries.values())
-        for run in (outcomes[number].runs if number in outcomes else ())
-        if run.valid is False
-    ]

@@ -56,7 +56,7 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     cause: str = ""
     """The signature of the main cause of an invalid run."""
     causes: tuple[str, ...] = ()
-    """Those of all causes of the run or search. Earlier releases stored none."""
+    """Those of all causes of the run or search."""
     runs: dict[str, int] = {}
     set_aside: list[dict[str, Any]] = []
     thin: dict[str, Any] = {}
@@ -89,7 +89,9 @@ class Began(msgspec.Struct, frozen=True, tag="began"):
 
     at_s: int
     inputs: str = ""
-    """A hash of what the night tests and accepts. Earlier releases stored none."""
+    """A hash of what the night tests and accepts. Earlier releases stored none, and their nights
+    must still continue, so an empty one matches any.
+    """
 
 
 class Begun(msgspec.Struct, frozen=True, tag="begun"):
@@ -167,7 +169,7 @@ def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLi
     """
     summary = Summary.of(summary)
     evidence = summary.evidence
-    of_search = [named_cause(one["cause"]) for one in summary.causes if one.get("valid") is False]
+    of_search = [named_cause(group["cause"]) for group in summary.causes if group["valid"] is False]
     causes = [*dict.fromkeys([*signatures_of(summary), *of_search])]
     count = len(latencies_ns)
     words = f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else ""

@@ -1,31 +1,23 @@
-"""Read the causes and the program of stored runs and explorations, also of earlier releases."""
+"""Read the causes and the program of stored runs and explorations."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-import msgspec
 from msgspec.structs import replace
 
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import summary
-from harness.checkers.invariant_names import named_cause
 from harness.checkers.signature import cause_in
 from harness.checkers.stored_traits import stored_traits
-from harness.errors import HarnessError
 from harness.records.crash_causes import Exploration
-from harness.records.failure_cause import signatures_of
-from harness.records.night_evidence import Observation, Program, Sample, SeenCause
-from harness.records.night_folder import NightFolder
-from harness.records.night_progress import RunLine
+from harness.records.night_evidence import SeenCause
 from harness.records.project import read_project
 from harness.records.shrunk import shrunk_run
 from harness.run_result import RunResult
 from harness.store import RunFolder
-from harness.toml_reader import parse_toml
 
 SCENARIO_KEYS: Final = {"bug": "", "compat": "", "zeros": True}
 """The keys of a scenario that count as options of the program, with their defaults."""
@@ -46,7 +38,7 @@ def program_parts(run: RunFolder) -> dict[str, str]:
     """Return `Program.parts` as far as a stored run tells them."""
     results, project = run.read_results(), read_project(run.path)
     if not results.system:
-        return {"reference cluster": results.environment.get("code", "an earlier release")}
+        return {"reference cluster": results.code_version}
     parts = {"system": f"{results.system} {results.program}".strip()}
     parts |= {f"service {name}": version for name, version in results.services.items()}
     parts |= {f"image {node}": image for node, image in results.images.items()}
@@ -106,52 +98,3 @@ def explored_files(cause: Path) -> dict[str, str]:
     if project is None:
         return {}
     return {str(Path(project.root, name)): part for name, part in project.files.items()}
-
-
-def observation_of_old_entry(
-    night: NightFolder, entry: Mapping[str, Any], line: RunLine
-) -> Observation:
-    """Return what an invalid run has shown in a night that stored no observations.
-
-    `entry` is the table in the plan. If the run is gone, its `line` still names its causes.
-    """
-    signatures = line.causes or filter(None, [line.cause])
-    seen = [SeenCause(signature=one, what=line.words, world=line.world) for one in signatures]
-    program = Program()
-    with suppress(HarnessError, OSError, msgspec.MsgspecError):
-        run = _stored(night, Path(line.report).parent)
-        if line.explored:
-            found = msgspec.json.decode(run.results.read_bytes(), type=Exploration)
-            seen = [*seen_in_exploration(found)]
-            program = Program(explored_files(run.path / "cause-1"))
-        else:
-            seen = _causes_of_search(night, run)
-            is_file = (entry.get("search") or entry["run"]).endswith(".toml")
-            given = parse_toml(run.read_scenario()) if is_file else entry.get("scenario", {})
-            program = Program(program_parts(run), options_in(given))
-    runs = max(line.seeds, 1)
-    return Observation(
-        entry=entry["name"],
-        program=program,
-        seen=tuple(replace(one, is_rough=True, hits=1, accept_lines=()) for one in seen),
-        search=Sample(runs=runs, is_exhaustive=line.explored),
-    )
-
-
-def _causes_of_search(night: NightFolder, shown: RunFolder) -> list[SeenCause]:
-    results = shown.read_results()
-    seen = {signature: seen_in(shown, signature) for signature in signatures_of(results)}
-    for group in results.search.causes if results.search else ():
-        run = _stored(night, Path(group["run"]))
-        if run.results.exists() and group["run"]:
-            for signature in signatures_of(run.read_results()):
-                seen.setdefault(signature, seen_in(run, signature))
-        elif group.get("valid") is False:
-            signature = named_cause(group["cause"])
-            seen.setdefault(signature, SeenCause(signature=signature, world=results.world))
-    return [*seen.values()]
-
-
-def _stored(night: NightFolder, run: Path) -> RunFolder:
-    in_store = night.store / name_in_store(run)
-    return RunFolder(in_store if in_store.exists() else night.runs / name_in_store(run))

@@ -59,8 +59,8 @@ def forget_deployments() -> None:
 def load_deployment(path: Path, *, as_up: bool = True) -> Deployment:
     """Return what the file at an absolute `path` means. Raises ValueError and OSError.
 
-    `as_up` is false for the runs of earlier releases. They read no override file, chose all
-    addresses, and gave overlapping mounts separate copies.
+    `as_up` is false for an exact replay of the runs of earlier releases. They read no override
+    file, chose all addresses, and gave overlapping mounts separate copies.
     """
     if _given:
         return _given[0]

@@ -26,7 +26,7 @@ from commands.campaign.project.private_files import is_named_like_a_key
 from commands.campaign.project.systems import absolute_paths, is_file, load_system
 from harness.errors import UserMistake
 from harness.records.project import COPIES, Project, has_project, read_project
-from harness.scenario import FIRST_RULES, NEWEST_RULES, WORKLOAD_RULES, Scenario
+from harness.scenario import NEWEST_RULES, WORKLOAD_RULES, Scenario
 from harness.store import NotARunFolder, RunFolder
 
 _FILES_OF_A_RUN: Final = ("scenario.toml", "results.json", "nodes", "hosts", "project.json", COPIES)
@@ -299,12 +299,9 @@ def relative_paths(options: Any, root: str) -> Any:
 def _rules_of(run: RunFolder) -> int:
     """Return the rules by which `run` was checked."""
     try:
-        results = run.read_results()
+        return run.read_results().workload_rules or NEWEST_RULES
     except NotARunFolder:
         return NEWEST_RULES  # its scenario can still run
-    return results.workload_rules or (
-        FIRST_RULES if results.promise or results.disk_rule else NEWEST_RULES
-    )
 
 
 def _system_of(run: RunFolder) -> str:

@@ -14,11 +14,8 @@ from commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
 from commands.campaign.run.outcome import Finished
 from harness.checkers.checker import verdict_word
 from harness.errors import UserMistake
-from harness.records.failure_cause import (
-    Cause,
-    causes_of,
-    other_causes,
-)
+from harness.records.failure_cause import Cause, causes_of, other_causes
+from harness.run_result import RunResult
 from harness.scenario import Known, load_scenario
 from harness.store import NotARunFolder, RunFolder
 
@@ -99,7 +96,7 @@ def replay(
         )
         if not same
     ]
-    other_versions = _other_versions(before.environment, now.environment)
+    other_versions = _other_versions(before, now.environment)
     reasons = _reasons(other_versions, copy or ProgramCopy(), of_system=bool(scenario.system))
     if not reasons and "fingerprint" not in differs and "history" in differs:
         raise NotARunFolder(
@@ -134,11 +131,11 @@ def another_way(who: str, others: Sequence[str], cause: Cause) -> list[str]:
     ]
 
 
-def _other_versions(before: dict[str, str], now: dict[str, str]) -> dict[str, list[str]]:
+def _other_versions(before: RunResult, now: dict[str, str]) -> dict[str, list[str]]:
     """Return the old and the new version of all that has changed."""
     return {
         name: [version, now.get(name, "gone")]
-        for name, version in {"code": "an earlier release", **before}.items()
+        for name, version in {"code": before.code_version, **before.environment}.items()
         if now.get(name, "gone") != version
     }
 

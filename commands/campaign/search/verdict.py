@@ -58,7 +58,8 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
     seeds = [one for one in records if one.state == COUNTED and not one.is_masked]
     unknown = [one for one in seeds if one.valid == "unknown"]
     blocking = [one for one in records if one.blocks_pass]
-    # Nights that an earlier release began do not mark their stuck runs.
+    # Not every stuck run is marked: the first is recorded with no other start to compare it with,
+    # and a night that an earlier release began marks none.
     blocking += [one for one in unknown if is_stuck(one, records)]
     if blocking or len(unknown) > UNKNOWN_SHARE_MAX * (len(seeds) + len(masked)):
         return SearchVerdict("unknown", (blocking or unknown)[0])

@@ -53,6 +53,7 @@ def result(outcome, attempt, *, shared=False, is_cut_off=False):
         ([seed("unknown")] * 2, "unknown"),
         ([seed("unknown", state=REPLACED), seed("unknown", state=CUT_OFF)], True),
         ([seed("unknown", blocks_pass=True)], "unknown"),
+        ([seed("unknown", waited_s=60.0), seed(first_start_s=0.1)], "unknown"),
         ([seed("unknown", state=NOT_STARTED)], "unknown"),
         ([seed("unknown", state=ERROR)], "unknown"),
         ([seed(False, state=TRIAL)], True),

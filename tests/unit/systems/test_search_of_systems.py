@@ -277,8 +277,9 @@ def test_a_search_is_unknown_beyond_one_seed_in_a_hundred(
 def test_many_failures_do_not_hide_the_causes_of_unknown_seeds() -> None:
     """Each verdict has its own limit of lines."""
     causes = [*(f"set: lost {number}" for number in range(12)), "stimuli: unknown"]
+    groups = [{"cause": cause, "runs": 1, "seed": 0, "run": ""} for cause in causes]
 
-    lines = cause_lines([{"cause": cause, "runs": 1, "seed": 0, "run": ""} for cause in causes])
+    lines = cause_lines(Summary(causes=groups).causes)
 
     assert "unknown (stimuli)" in lines[-2]
     assert lines[-1].strip() == "and 2 more causes"

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.telling_line import telling_line, without_particulars
+from cluster.telling_line import telling_line
 from commands.campaign.explore.program.first_run import HANG_MIN_S
 from commands.campaign.explore.program.steps import Step, Steps, words_for
 from commands.campaign.explore.program.trials import Trials
@@ -25,6 +25,7 @@ from commands.campaign.project.files import is_readable
 from commands.campaign.project.keeping import Used, copy_project, project_of
 from harness.errors import UserMistake
 from harness.records.crash_causes import NO_RECOVERY, UNDAMAGED, CrashCause, StoredCause
+from harness.records.old_crash_causes import is_same_failure
 from harness.records.project import read_project, write_project
 from harness.scenario import Scenario
 from harness.store import link_tree
@@ -73,7 +74,7 @@ def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]
     project = read_project(folder)
     copy = original_or_kept(folder, project) if project else ProgramCopy()
     steps = Steps(run="", check=_check_in(copy, stored))
-    hang_s = _hang_s(stored.cause)
+    hang_s = stored.cause.hang_s
     limit_s = max(HANG_MIN_S, hang_s) if hang_s else _HANG_MAX_S
     with tempfile.TemporaryDirectory() as scratch:
         Path(scratch, "kept").touch()  # `Trials` removes empty folders around its own
@@ -95,23 +96,13 @@ def fails_alike(folder: Path, cause: CrashCause, ending: Ending) -> bool:
         return False
     if cause.message:
         return symptom.message == cause.message
-    # Earlier releases stored no message, but the log from which it is made.
-    if symptom.hang_s or _hang_s(cause):
-        return bool(symptom.hang_s and _hang_s(cause))
+    # To match a cause without a message, a replay needs the rule of `old_crash_causes`.
+    if symptom.hang_s or cause.hang_s:
+        return bool(symptom.hang_s and cause.hang_s)
     log = cause.symptom
     with suppress(OSError):
         log = (folder / "check.log").read_text(encoding="utf-8", errors="replace")
-    then, now = (without_particulars(telling_line(one)) for one in (log, ending.log))
-    # Under pytest, a bare assert gave its values; its statement is in the traceback.
-    statement = symptom.words.removeprefix("AssertionError: ")
-    same_assert = statement.startswith("assert ") and f" {statement}\n" in log
-    return then == now or same_assert or symptom.words == cause.symptom
-
-
-def _hang_s(cause: CrashCause) -> float:
-    # Earlier releases stored that time only in these words.
-    old = None if cause.message else re.fullmatch(r"no end within (\d+) s", cause.symptom)
-    return float(old[1]) if old else cause.hang_s
+    return is_same_failure(cause.symptom, log, symptom.words, ending.log)
 
 
 def _has_not_started(ending: Ending) -> bool:

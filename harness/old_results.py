@@ -1,0 +1,34 @@
+"""Upgrade the results and summaries of earlier releases. Pure.
+
+Users get ``results.json`` as it was stored, so an upgrade leaves the dict alone and gives an
+attribute of its `harness.typed_record.Record`. A key that was only added needs none: it has its
+default, so an old run has no `sightings` even if it has causes. For the traits of checkers, see
+`harness.checkers.stored_traits`.
+"""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+
+def _code_version(results: Mapping[str, Any]) -> str:
+    version: str = (results.get("environment") or {}).get("code", "an earlier release")
+    return version
+
+
+def _workload_rules(results: Mapping[str, Any]) -> int:
+    """A system whose results name no rules was checked by `harness.scenario.FIRST_RULES`."""
+    is_of_system = results.get("promise") or results.get("disk_rule")
+    return results.get("workload_rules") or (1 if is_of_system else 0)
+
+
+def _causes(summary: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """A group had nothing about accepting it, and its verdict only at the end of its cause."""
+    groups = []
+    for group in summary.get("causes") or ():
+        valid = "unknown" if group["cause"].endswith(": unknown") else False
+        groups.append({"valid": valid, "entries": [], "known": "", "checker": "", **group})
+    return groups
+
+
+RESULT_UPGRADES: Final = {"code_version": _code_version, "workload_rules": _workload_rules}
+SUMMARY_UPGRADES: Final = {"causes": _causes}

@@ -1,0 +1,93 @@
+"""Upgrade the nights of earlier releases, which stored no observations.
+
+These are made from the journal and the stored runs. Two things cannot be made up for: a signature
+may lack its message (`SeenCause.is_rough`), and a search has no settings (an empty
+`Sample.source`). `harness.records.night_causes` lets either match any.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.checkers.invariant_names import named_cause
+from harness.errors import HarnessError
+from harness.records.crash_causes import Exploration
+from harness.records.failure_cause import signatures_of
+from harness.records.night_evidence import Observation, Program, Sample, SeenCause
+from harness.records.night_folder import NightFolder
+from harness.records.night_progress import RunLine
+from harness.records.night_sightings import (
+    explored_files,
+    name_in_store,
+    options_in,
+    program_parts,
+    seen_in,
+    seen_in_exploration,
+)
+from harness.store import RunFolder
+from harness.toml_reader import parse_toml
+
+
+def observations_from_journal(night: NightFolder, entries: Mapping[str, Any]) -> list[Observation]:
+    """Return one for each invalid run of `night`. `entries` are the tables in its plan."""
+    outcomes = night.progress().outcomes
+    return [
+        _observation(night, entry, run)
+        for number, entry in enumerate(entries.values())
+        for run in (outcomes[number].runs if number in outcomes else ())
+        if run.valid is False
+    ]
+
+
+def _observation(night: NightFolder, entry: Mapping[str, Any], line: RunLine) -> Observation:
+    """Return what an invalid run has shown.
+
+    `entry` is the table in the plan. If the run is gone, its `line` still names its causes.
+    """
+    signatures = line.causes or filter(None, [line.cause])  # at first only the main one was stored
+    seen = [SeenCause(signature=text, what=line.words, world=line.world) for text in signatures]
+    program = Program()
+    with suppress(HarnessError, OSError, msgspec.MsgspecError):
+        run = _stored(night, Path(line.report).parent)
+        if line.explored:
+            exploration = msgspec.json.decode(run.results.read_bytes(), type=Exploration)
+            seen = [*seen_in_exploration(exploration)]
+            program = Program(explored_files(run.path / "cause-1"))
+        else:
+            seen = _causes_of_search(night, run)
+            is_file = (entry.get("search") or entry["run"]).endswith(".toml")
+            given = parse_toml(run.read_scenario()) if is_file else entry.get("scenario", {})
+            program = Program(program_parts(run), options_in(given))
+    runs = max(line.seeds, 1)
+    return Observation(
+        entry=entry["name"],
+        program=program,
+        seen=tuple(replace(cause, is_rough=True, hits=1, accept_lines=()) for cause in seen),
+        search=Sample(runs=runs, is_exhaustive=line.explored),
+    )
+
+
+def _causes_of_search(night: NightFolder, shown: RunFolder) -> list[SeenCause]:
+    results = shown.read_results()
+    seen = {signature: seen_in(shown, signature) for signature in signatures_of(results)}
+    # The groups as they were stored: one that has neither a run nor a verdict adds no cause.
+    for group in results.search.get("causes", ()) if results.search else ():
+        run = _stored(night, Path(group["run"]))
+        if run.results.exists() and group["run"]:
+            for signature in signatures_of(run.read_results()):
+                seen.setdefault(signature, seen_in(run, signature))
+        elif group.get("valid") is False:
+            signature = named_cause(group["cause"])
+            seen.setdefault(signature, SeenCause(signature=signature, world=results.world))
+    return [*seen.values()]
+
+
+def _stored(night: NightFolder, run: Path) -> RunFolder:
+    in_store = night.store / name_in_store(run)
+    return RunFolder(in_store if in_store.exists() else night.runs / name_in_store(run))
