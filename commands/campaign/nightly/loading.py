@@ -12,7 +12,6 @@ from commands.campaign.nightly.plan import PlanContext, load_plan, name_and_buil
 from commands.campaign.nightly.project import Build, build, commit_of
 from commands.campaign.run.places import Say
 from commands.campaign.subjects.known_names import known
-from commands.campaign.subjects.reference.subject import USUAL
 from harness.errors import UserMistake
 from harness.records.night_folder import nights_of
 from harness.records.night_plan import NightPlan
@@ -34,7 +33,6 @@ def build_and_load(
     built = build(build_command, plan.parent) if build_command else Build()
     context = PlanContext(
         known=known(),
-        usual=USUAL,
         read=lambda name: read_toml_text(plan.parent / name),
         folder=plan.parent,
         **accepting,

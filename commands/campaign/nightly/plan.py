@@ -87,13 +87,14 @@ class _File(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
     """What is needed to read a plan.
 
-    `known` are the existing names, `usual` the default scenario fields by world, and `read` returns
-    the text of a scenario file by its path in the plan. `folder` is that of the plan; files that it
-    names are found there. `accept` and `accept_all` are the options of the command.
+    `known` are the existing names, and `usual` replaces the reference cluster's default scenario
+    fields by world. `read` returns the text of a scenario file by its path in the plan. `folder` is
+    that of the plan; files that it names are found there. `accept` and `accept_all` are the options
+    of the command.
     """
 
     known: Known
-    usual: Mapping[str, Mapping[str, Any]]
+    usual: Mapping[str, Mapping[str, Any]] | None = None
     read: Callable[[str], str]
     folder: Path = Path()
     accept: Path | None = None
