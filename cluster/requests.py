@@ -11,6 +11,9 @@ import msgspec
 
 Status = Literal["ok", "refused", "unknown"]
 
+Durability = Literal["every", "data", "snapshot"]
+"""When a node makes its applied index durable; `World.start` can change that."""
+
 BAD_REPLY = "bad reply"
 """The code of a `Reply` if a system reported success with something that nobody wrote."""
 FAILED_ASSERT = "failed assert"

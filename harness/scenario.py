@@ -217,7 +217,7 @@ class Known(msgspec.Struct, frozen=True, kw_only=True):
     nemeses: frozenset[str]
     bugs: AbstractSet[str]
     compats: frozenset[str]
-    faults: frozenset[str]
+    faults: AbstractSet[str]
 
 
 _FIELDS_AT = (

@@ -2,10 +2,15 @@
 
 To add a nemesis, write one file like `nemesis.clients`, with a class that lists its operations in
 `faults` and a function that returns its random schedule, and add its row.
+
+The parts of `nemesis.reference` are named as ``module:name`` and imported at their first use, so
+the run of a system loads none of them.
 """
 
-from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cache
+from pkgutil import resolve_name
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -14,25 +19,46 @@ from nemesis.clients import ClientsNemesis, clients
 from nemesis.clock import ClockNemesis, clock
 from nemesis.disk import DiskNemesis, disk, short_reads
 from nemesis.disk_crash import DiskCrashNemesis, disk_crash
-from nemesis.episodes.reference_schedule import any_episodes
+from nemesis.episodes.program_schedule import program_episodes
 from nemesis.episodes.runner import EpisodeNemesis
 from nemesis.episodes.schedule import EPISODES, damage
 from nemesis.episodes.steps import needs_of
-from nemesis.exact import ExactNemesis
-from nemesis.fault_arguments import check_arguments
+from nemesis.exact import ExactSteps
+from nemesis.fault_arguments import FaultKind, check_arguments
 from nemesis.files import FilesNemesis
 from nemesis.limits import LimitsNemesis
 from nemesis.package import ListedNemesis, Package
 from nemesis.packet import PacketNemesis, packet
 from nemesis.partition import PartitionNemesis, partition
-from nemesis.process import ProcessNemesis, kill, pause, power, reconfigure, restart_loop
+from nemesis.process import CrashCleanup, ProcessNemesis, kill, pause, power, restart_loop
 from nemesis.realtime import RealtimeNemesis, realtime
-from nemesis.reference.catch_up import CatchUpNemesis
-from nemesis.reference.crash_replay import CrashReplayNemesis, crash_replay
-from nemesis.reference.membership import MembershipNemesis, membership
-from nemesis.reference.snapshot import SnapshotNemesis, snapshot
 from nemesis.timed import TimedNemesis, timed
+from nemesis.trigger_validation import check_trigger_names
 from nemesis.upgrade import UpgradeNemesis, downgrade, upgrade
+
+_Value = TypeVar("_Value")
+
+
+def _reference(name: str) -> Any:
+    """Import ``module:name`` from `nemesis.reference`."""
+    return resolve_name(f"nemesis.reference.{name}")
+
+
+def _deferred(name: str) -> Callable[[Any], Any]:
+    """Return a function of `nemesis.reference` that is imported when it is called."""
+
+    def call(argument: Any) -> Any:
+        return _reference(name)(argument)
+
+    return call
+
+
+def _episodes(options: Mapping[str, Any]) -> Package:
+    """Return the episodes of a system, which has a ``scope``, or else of the reference cluster."""
+    if "scope" in options:
+        return program_episodes(options["scope"])
+    package: Package = _reference("episode_schedule:reference_episodes")(options)
+    return package
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -42,7 +68,7 @@ class Row(msgspec.Struct, frozen=True):
     `nodes` and `interval_s`, the mean time between faults; some take more.
     """
 
-    nemesis: type[ListedNemesis]
+    nemesis: type[ListedNemesis] | str
     name: str = ""
     schedule: Callable[[Mapping[str, Any]], Package] | None = None
     strikes: Collection[str] = ()
@@ -51,32 +77,56 @@ class Row(msgspec.Struct, frozen=True):
     """False where a node may refuse to start or halt: a failing disk, data of a newer version."""
     reference_only: bool = False
     """Whether systems cannot have it, even in a world with the abilities that it needs."""
+    ending: str = ""
+    """An operation of the class that ends a run, and does not count as a fault."""
+
+    def load(self) -> type[ListedNemesis]:
+        """Return the class."""
+        return _reference(self.nemesis) if isinstance(self.nemesis, str) else self.nemesis
+
+
+def _reference_row(
+    nemesis: type[ListedNemesis] | str, name: str = "", schedule: str = "", **fields: Any
+) -> Row:
+    """Return the row of a nemesis that only the reference cluster can have."""
+    deferred = _deferred(schedule) if schedule else None
+    return Row(nemesis, name, deferred, reference_only=True, **fields)
 
 
 CATALOGUE = (
     Row(ClientsNemesis, "clients", clients),
     Row(ClockNemesis, "clock", clock),
-    Row(CrashReplayNemesis, "crash-replay", crash_replay),
+    _reference_row("crash_replay:CrashReplayNemesis", "crash-replay", "crash_replay:crash_replay"),
     Row(DiskNemesis, "disk", disk, {"disk-fault"}, survivable=False),
     Row(DiskCrashNemesis, "disk-crash", disk_crash),
     Row(UpgradeNemesis, "downgrade", downgrade, {"downgrade"}, survivable=False),
     Row(ProcessNemesis, "kill", kill, {"kill"}),
-    Row(MembershipNemesis, "membership", membership, MembershipNemesis.fs - {"settle-membership"}),
+    _reference_row(
+        "membership:MembershipNemesis",
+        "membership",
+        "membership:membership",
+        ending="settle-membership",
+    ),
     Row(PacketNemesis, "packet", packet),
     Row(PartitionNemesis, "partition", partition, {"start-partition"}),
     Row(ProcessNemesis, "pause", pause, {"pause"}),
     Row(ProcessNemesis, "power", power, {"power-loss"}),
     Row(RealtimeNemesis, "realtime", realtime, {"bump-clock", "strobe-clock"}),
-    Row(ProcessNemesis, "reconfigure", reconfigure, {"reconfigure"}, reference_only=True),
+    _reference_row(
+        ProcessNemesis, "reconfigure", "reconfigure:reconfigure", strikes={"reconfigure"}
+    ),
     Row(ProcessNemesis, "restart-loop", restart_loop, {"restart-loop"}),
     Row(DiskNemesis, "short-reads", short_reads, {"short-reads"}),
-    Row(SnapshotNemesis, "snapshot", snapshot),
+    _reference_row("snapshot:SnapshotNemesis", "snapshot", "snapshot:snapshot"),
     Row(TimedNemesis, "timed", timed),
     Row(UpgradeNemesis, "upgrade", upgrade, {"upgrade"}),
     Row(EpisodeNemesis, "damage", damage, survivable=False),
-    Row(EpisodeNemesis, EPISODES, any_episodes),
-    Row(CatchUpNemesis),
-    Row(ExactNemesis),
+    Row(EpisodeNemesis, EPISODES, _episodes),
+    _reference_row("catch_up:CatchUpNemesis"),
+    _reference_row("episode_steps:EpisodeNemesisOnReference"),
+    _reference_row("exact:ExactNemesis"),
+    Row(CrashCleanup),
+    Row(ExactSteps),
     Row(FilesNemesis),
     Row(LimitsNemesis),
 )
@@ -84,20 +134,66 @@ CATALOGUE = (
 
 NEMESES = {row.name: row.schedule for row in CATALOGUE if row.schedule}
 """Name -> schedule. The nemeses of users are added at run time."""
-STRIKES = {row.name: frozenset(row.strikes or row.nemesis.faults) for row in CATALOGUE if row.name}
 NEED_NOT_SURVIVE = frozenset(row.name for row in CATALOGUE if not row.survivable)
-REFERENCE_ONLY = frozenset(row.name for row in CATALOGUE if row.reference_only)
-NEMESIS_CLASSES = tuple(sorted({row.nemesis for row in CATALOGUE}, key=lambda one: one.__name__))
+REFERENCE_ONLY = frozenset(row.name for row in CATALOGUE if row.name and row.reference_only)
 
-_KINDS = {f: kind for nemesis in NEMESIS_CLASSES for f, kind in nemesis.faults.items()}
-OPERATIONS = {f: frozenset(_KINDS[f].needs) for f in sorted(_KINDS)}
+
+def classes_of(rows: Iterable[Row]) -> tuple[type[ListedNemesis], ...]:
+    """Return the classes of `rows`; a subclass replaces its base.
+
+    They are sorted by name. A run with exact faults undoes them in this order, so fingerprints
+    depend on it.
+    """
+    classes = dict.fromkeys(row.load() for row in rows)
+    bases = {nemesis.__base__ for nemesis in classes}
+    return tuple(sorted(classes.keys() - bases, key=lambda nemesis: nemesis.__name__))
+
+
+def _kinds_of(classes: Iterable[type[ListedNemesis]]) -> dict[str, FaultKind]:
+    return {f: kind for nemesis in classes for f, kind in nemesis.faults.items()}
+
+
+SYSTEM_CLASSES = classes_of(row for row in CATALOGUE if not row.reference_only)
+SYSTEM_FAULTS = _kinds_of(SYSTEM_CLASSES)
+"""Operation -> its kind, without those in `nemesis.reference`."""
+
+
+@cache
+def _all_faults() -> dict[str, FaultKind]:
+    return _kinds_of(classes_of(CATALOGUE))
+
+
+def _kind_of(f: str) -> FaultKind:
+    return SYSTEM_FAULTS.get(f) or _all_faults()[f]
+
+
+class _ByOperation(Mapping[str, _Value]):
+    """Operation -> a `part` of its kind. Looking up one of `SYSTEM_FAULTS` imports nothing."""
+
+    def __init__(self, part: Callable[[FaultKind], _Value]) -> None:
+        self._part = part
+
+    def __getitem__(self, f: str) -> _Value:
+        return self._part(_kind_of(f))
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(sorted(_all_faults()))
+
+    def __len__(self) -> int:
+        return len(_all_faults())
+
+
+OPERATIONS = _ByOperation(lambda kind: frozenset(kind.needs))
 """Operation that a scenario file may name as a fault -> the abilities that its world must have."""
-ARGUMENTS = {f: (kind.untargeted, kind.targeted) for f, kind in _KINDS.items()}
+ARGUMENTS = _ByOperation(lambda kind: (kind.untargeted, kind.targeted))
 
 
 def strikes_of(name: str, options: Mapping[str, Any]) -> frozenset[str]:
     """Return the operations that are faults of a nemesis: all operations of a user's own."""
-    return STRIKES.get(name) or frozenset(NEMESES[name](options).nemesis.fs)
+    for row in CATALOGUE:
+        if row.name == name:
+            return frozenset(row.strikes or row.load().faults) - {row.ending}
+    return frozenset(NEMESES[name](options).nemesis.fs)
 
 
 def needs_of_fault(fault: FaultEntry) -> frozenset[str]:
@@ -109,4 +205,12 @@ def check_fault(fault: FaultEntry, nodes: Sequence[str], groups: int = 1) -> Non
     """Raise UserMistake if `fault` has wrong targets or arguments for a cluster of `nodes` with so
     many Raft `groups`.
     """
-    check_arguments(_KINDS[fault.f], fault, nodes, groups)
+    check_arguments(_kind_of(fault.f), fault, nodes, groups)
+    steps = fault.value.get("steps", ())
+    if "crash-points" in needs_of(steps):
+        _reference("point_names:check_step_points")(steps)
+
+
+def check_trigger(fault: FaultEntry, nodes: Sequence[str]) -> None:
+    """Raise UserMistake if the trigger of `fault` can never fire in a cluster of `nodes`."""
+    check_trigger_names(fault, nodes, _deferred("point_names:check_trigger_point"))

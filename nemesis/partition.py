@@ -17,7 +17,7 @@ from cluster.worlds.world import Programs, World
 from harness.generator import Context, Generatorish, cycle, flip_flop
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, FaultKind, check_word
-from nemesis.members import configuration_of, members_in
+from nemesis.members import members_in, members_of
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import leaders_of, shuffled
 
@@ -157,7 +157,7 @@ class PartitionNemesis(ListedNemesis):
             await world.heal()
             return operation.completed("info", "healed")
         group = operation.value.get("group", 0)
-        order = members_in(await configuration_of(world, group), operation.value["order"])
+        order = members_in(await members_of(world, group), operation.value["order"])
         if operation.value["around_leader"]:
             leaders = await leaders_of(world, group, beside(order[0], world.nodes))
             leader = next((node for node in order if node in leaders), "")

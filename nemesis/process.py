@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, ClassVar
 
-from cluster.reference.node.config import Durability
+from cluster.requests import Durability
 from cluster.worlds.world import Mailbox, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
@@ -108,6 +108,21 @@ class ProcessNemesis(ListedNemesis):
             await world.start(node)
 
 
+class CrashCleanup(ListedNemesis):
+    """Start the nodes that are down at the end of a run. It has no operations.
+
+    Every run with exact faults has one. Its starts are in the trace, and so in the fingerprint.
+    """
+
+    faults: ClassVar = {}
+
+    async def undo(self, world: World) -> None:
+        """Disarm every point, and start the nodes that are down."""
+        for node in world.nodes:
+            await world.disarm(node)
+            await world.start(node)
+
+
 async def start_all(world: World, nodes: Sequence[str], **changes: Any) -> None:
     """Start `nodes`; together in the world of another system, whose nodes may wait for
     each other.
@@ -198,34 +213,6 @@ def restart_loop(options: Mapping[str, Any]) -> Package:
 
     return random_faults(
         "restart-loop",
-        ProcessNemesis(),
-        draw_fault,
-        options,
-        needs={"kill", "power"},
-        interval_s=2.0,
-    )
-
-
-def reconfigure(options: Mapping[str, Any]) -> Package:
-    """Restart random nodes with another configuration (see `CHANGES`)."""
-    nodes = options["nodes"]
-
-    def draw_fault(context: Context) -> Generatorish:
-        draw = context.random.below
-        return {
-            "f": "reconfigure",
-            "value": {
-                "target": ("one", "leader", "minority")[draw(3)],
-                "durability": ("every", "data", "snapshot")[draw(3)],
-                "snapshot_threshold": (8, 16, 32, 64)[draw(4)],
-                "log_entries_kept": (0, 8)[draw(2)],
-                "power": draw(2) == 1,
-                "order": shuffled(context, nodes),
-            },
-        }
-
-    return random_faults(
-        "reconfigure",
         ProcessNemesis(),
         draw_fault,
         options,

@@ -17,7 +17,7 @@ from typing import Any, cast
 from cluster.node_names import beside, by_service, first_service
 from cluster.worlds.world import Programs, World
 from harness.generator import Context
-from nemesis.members import configuration_of, members_in, voters_in
+from nemesis.members import members_in, members_of, voters_in
 from nemesis.ready import ReadyChecks
 
 TARGETS = ("one", "minority", "majority", "all", "leader", "follower")
@@ -71,7 +71,7 @@ async def resolve(world: World, target: str, order: Sequence[str], group: int = 
     before those that are down. Without a leader, `leader` and `follower` stand for the first node;
     in a cluster of one, `follower` is the leader.
     """
-    configuration, asked = await configuration_of(world, group), beside(order[0], world.nodes)
+    configuration, asked = await members_of(world, group), beside(order[0], world.nodes)
     order = sorted(
         members_in(configuration, first_service(order)), key=lambda node: not world.running(node)
     )

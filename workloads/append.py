@@ -8,7 +8,6 @@ twice. Source: Elle (Kingsbury & Alvaro 2020) and Jepsen's ``append``.
 """
 
 from collections.abc import Mapping
-from functools import partial
 from typing import Annotated, Any
 
 import msgspec
@@ -17,8 +16,7 @@ from cluster.worlds.tape import Stream
 from harness.runner.test import Workload
 from harness.scenario import Percent
 from workloads.operation_mix import Mix, NumbersUsed
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.transactions import TransactionClient, last_reads, logged, unique_writes
+from workloads.transactions import last_reads, unique_writes
 
 OPTIONS: dict[str, Any] = {
     "keys": Annotated[int, msgspec.Meta(ge=1, le=100)],
@@ -41,25 +39,18 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def workload(options: Mapping[str, Any]) -> Workload:
-    """Return the workload. Options: `keys` lists at a time, `elements_max`, `length_max`,
-    `read_percent`, `insists`.
-    """
-    from harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
+def operations(options: Mapping[str, Any]) -> Workload:
+    """Return the workload without client and checkers.
 
+    Options: `keys` lists at a time, `elements_max`, `length_max`, `read_percent`, `insists`.
+    """
     groups = options.get("groups", 1)
     keys, uses_max = max(options["keys"], groups), options["elements_max"]
     reached = NumbersUsed()
 
     return Workload(
         name="append",
-        client=TransactionClient(insists=options["insists"]),
         generator=Mix(unique_writes("append", options, uses_max), reached),
         final_generator=last_reads(reached, keys, uses_max, groups),
-        checkers=(
-            Isolation(("strict-serializable",)),
-            *shared_checkers(partial(logged, groups=groups)),
-        ),
-        stimuli={"acked_sync_writes": 1},
         options=options,
     )

@@ -1,30 +1,25 @@
-"""The workloads by name. Add a new workload to `WORKLOADS`."""
+"""The workloads by name. Add a new workload to `WORKLOADS`.
 
-from collections.abc import Callable, Mapping
+The modules of `workloads.reference` are imported at their first use, so the run of a system loads
+none of them.
+"""
+
+import ast
+from collections.abc import Callable, Iterator, Mapping, MutableMapping
+from functools import cached_property
+from importlib import import_module
+from pathlib import Path
 from types import ModuleType
 from typing import Any
 
 import msgspec
 
-from cluster.reference.machine.entries import OPCODE_KV, OPCODE_REGISTRATION, OPCODE_ROTATION
 from cluster.worlds.tape import Stream
 from harness.runner.test import Workload
-from workloads import (
-    antithesis,
-    append,
-    bank,
-    cas_register,
-    counter,
-    jobs,
-    lock,
-    long_fork,
-    queue,
-    register,
-    watch,
-    write_read,
-)
+from workloads import antithesis, append, bank, counter, jobs, lock, queue, register, watch
 from workloads import set as growing_set
-from workloads.reference import lifecycle, mvcc, registry, session
+
+_Make = Callable[[Mapping[str, Any]], Workload]
 
 
 class WorkloadEntry(msgspec.Struct, frozen=True):
@@ -32,7 +27,7 @@ class WorkloadEntry(msgspec.Struct, frozen=True):
     are its default faults.
     """
 
-    make: Callable[[Mapping[str, Any]], Workload]
+    make: _Make
     swarm: Callable[[Stream, Mapping[str, Any]], dict[str, Any]]
     nemeses: tuple[str, ...]
     words: str
@@ -43,33 +38,48 @@ class WorkloadEntry(msgspec.Struct, frozen=True):
     """Facts with the smallest sums that many seeds with the default faults must reach for
     a pass.
     """
-    opcode: int = OPCODE_KV
-    """Opcode of its log entries; crash points around applying an entry wait for one of these."""
+    opcode: int = 0
+    """Opcode of its log entries, by default that of the key-value store; crash points around
+    applying an entry wait for one of these.
+    """
     encryption: bool = False
     """Whether its nodes have data keys."""
     one_group: str = ""
     """Why it needs nodes with one Raft group; `""` if it runs on several."""
     systems_only: bool = False
+    operations: _Make | None = None
+    """Creates it without the client and the checkers of the reference cluster."""
+    aside: tuple[str, ...] = ()
+    """The names of those among these checkers that need the trace of the reference cluster."""
+
+    def make_for_system(self, options: Mapping[str, Any]) -> Workload:
+        """Return the workload that `workloads.on_systems` completes."""
+        return (self.operations or self.make)(options)
 
 
 _CRASHES = ("crash-replay", "kill", "power", "pause", "partition", "snapshot")
+
+_NEED_TRACE = ("durability", "agreement", "restart loop", "liveness")
 
 _ONE_KEY = "it has one key"
 
 _REPLAYED = {"replayed_noops": 1, "crash_points_hit": 1, "kills": 1, "power_losses": 1}
 
 
-def entry_of(module: ModuleType, **fields: Any) -> WorkloadEntry:
+def entry_of(module: ModuleType, make: _Make | None = None, **fields: Any) -> WorkloadEntry:
     """Return the entry of a workload's module, which may leave out `swarm` and `OPTIONS`."""
-    description = (module.__doc__ or "").partition("\n")[0].rstrip(".")
     return WorkloadEntry(
-        module.workload,
+        make or module.workload,
         getattr(module, "swarm", _as_given),
         _CRASHES,
-        description,
+        _description(module.__doc__),
         options=getattr(module, "OPTIONS", {}),
         **fields,
     )
+
+
+def _description(docstring: str | None) -> str:
+    return (docstring or "").partition("\n")[0].rstrip(".")
 
 
 def _as_given(_draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
@@ -77,27 +87,91 @@ def _as_given(_draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     return dict(options)
 
 
-WORKLOADS: dict[str, WorkloadEntry] = {
-    "append": entry_of(append),
-    "bank": entry_of(bank, one_group="a transfer changes accounts of several groups"),
-    "cas-register": entry_of(cas_register),
-    "counter": entry_of(counter, one_group=_ONE_KEY),
-    "jobs": entry_of(jobs, systems_only=True),
-    "lifecycle": entry_of(lifecycle, opcode=OPCODE_ROTATION, encryption=True),
-    "lock": entry_of(lock, one_group="its keys change together"),
-    "long-fork": entry_of(long_fork, one_group="it reads keys of several groups together"),
-    "mvcc": entry_of(mvcc, one_group="each group has a clock of its own"),
-    "queue": entry_of(queue, one_group=_ONE_KEY),
-    "register": entry_of(register),
-    "registry": entry_of(registry, over_many=_REPLAYED, opcode=OPCODE_REGISTRATION),
-    "session": entry_of(
-        session, one_group="reads at single nodes have no common order between groups"
-    ),
-    "set": entry_of(growing_set),
-    antithesis.TEST_COMMANDS: entry_of(antithesis, systems_only=True),
-    "watch": entry_of(watch, systems_only=True),
-    "wr": entry_of(write_read),
-}
+def _shared(module: ModuleType, **fields: Any) -> WorkloadEntry:
+    """Return the entry of a workload for systems and for the reference cluster, whose client and
+    checkers are in the module of the same name in `workloads.reference`.
+    """
+    name = module.__name__.removeprefix("workloads.")
 
-ON_REFERENCE = tuple(name for name, entry in WORKLOADS.items() if not entry.systems_only)
+    def make(options: Mapping[str, Any]) -> Workload:
+        workload: Workload = import_module(f"workloads.reference.{name}").workload(options)
+        return workload
+
+    return entry_of(module, make, operations=module.operations, aside=_NEED_TRACE, **fields)
+
+
+class _ReferenceOnly:
+    """A workload in a `module` of `workloads.reference`, with further `fields` of its entry."""
+
+    systems_only = False
+
+    def __init__(self, module: str, **fields: Any) -> None:
+        self._module, self._fields = module, fields
+
+    @cached_property
+    def entry(self) -> WorkloadEntry:
+        """Its entry, for which the module is imported."""
+        module = import_module(f"workloads.reference.{self._module}")
+        return entry_of(module, opcode=getattr(module, "OPCODE", 0), **self._fields)
+
+    @property
+    def words(self) -> str:
+        """Its description, for which the module is only read."""
+        file = Path(__file__).with_name("reference") / f"{self._module}.py"
+        return _description(ast.get_docstring(ast.parse(file.read_bytes())))
+
+
+class _Catalogue(MutableMapping[str, WorkloadEntry]):
+    """Name -> entry. The names and the `rows` can be listed without an import."""
+
+    def __init__(self, rows: dict[str, WorkloadEntry | _ReferenceOnly]) -> None:
+        self.rows = rows
+
+    def __getitem__(self, name: str) -> WorkloadEntry:
+        row = self.rows[name]
+        return row.entry if isinstance(row, _ReferenceOnly) else row
+
+    def __setitem__(self, name: str, entry: WorkloadEntry) -> None:
+        self.rows[name] = entry
+
+    def __delitem__(self, name: str) -> None:
+        del self.rows[name]
+
+    def __contains__(self, name: object) -> bool:
+        return name in self.rows
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.rows)
+
+    def __len__(self) -> int:
+        return len(self.rows)
+
+
+WORKLOADS = _Catalogue(
+    {
+        "append": _shared(append),
+        "bank": _shared(bank, one_group="a transfer changes accounts of several groups"),
+        "cas-register": _ReferenceOnly("cas_register"),
+        "counter": _shared(counter, one_group=_ONE_KEY),
+        "jobs": entry_of(jobs, systems_only=True),
+        "lifecycle": _ReferenceOnly("lifecycle", encryption=True),
+        "lock": _shared(lock, one_group="its keys change together"),
+        "long-fork": _ReferenceOnly(
+            "long_fork", one_group="it reads keys of several groups together"
+        ),
+        "mvcc": _ReferenceOnly("mvcc", one_group="each group has a clock of its own"),
+        "queue": _shared(queue, one_group=_ONE_KEY),
+        "register": _shared(register),
+        "registry": _ReferenceOnly("registry", over_many=_REPLAYED),
+        "session": _ReferenceOnly(
+            "session", one_group="reads at single nodes have no common order between groups"
+        ),
+        "set": _shared(growing_set),
+        antithesis.TEST_COMMANDS: entry_of(antithesis, systems_only=True),
+        "watch": entry_of(watch, systems_only=True),
+        "wr": _ReferenceOnly("write_read"),
+    }
+)
+
+ON_REFERENCE = tuple(name for name, row in WORKLOADS.rows.items() if not row.systems_only)
 """Those that ship and run on the reference cluster."""

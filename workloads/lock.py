@@ -2,9 +2,8 @@
 
 Operations: ``acquire``, completed with the token of the grant; ``write`` [token, value], which
 needs a valid token; ``release`` token; and ``release`` without a token, which takes the lock from
-its holder as the end of a lease would. All are transactions with comparisons: ``lock`` contains the
-holder's token, ``fence`` the last token granted. An acquire reads both and grants itself the next
-token if neither has changed. A process that has lost the lock without noticing is refused.
+its holder as the end of a lease would. A process that has lost the lock without noticing is
+refused.
 
 A process that crashes during an acquire may leave the lock held by no living process; ``release``
 without a token frees it, and also takes the lock from live holders. Sources: Jepsen's ``lock``; M.
@@ -17,67 +16,14 @@ from typing import Any
 import msgspec
 
 from cluster.worlds.tape import Stream
-from harness.check.run_checker import LinearizableObject
-from harness.checkers.objects.fenced_lock import FencedLock
 from harness.generator import PENDING, Answer, Context, Generator, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
 from workloads.old_tokens import WithOldTokens
-from workloads.reference.kv_checkers import logged_transaction, shared_checkers
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
-
-HOLDER, FENCE, RESOURCE = "lock", "fence", "resource"
 
 NOBODY = 0
 """Stands for no token in the state of the load; tokens begin with 1."""
-
-
-class LockClient(KeyValueClient):
-    """Acquires, releases, and writes the resource that the lock protects."""
-
-    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
-        """See `KeyValueClient`."""
-        token = operation.value
-        if operation.f == "write":
-            completed, _ = await connection.transact(
-                operation, _transaction("write", operation.value)
-            )
-            return completed
-        if operation.f == "acquire" or token is None:
-            looking = [["r", HOLDER, None], ["r", FENCE, None]]
-            completed, seen = await connection.transact(operation, looking)
-            if completed.type != "ok":
-                return completed
-            holder, fence = seen
-            if (operation.f == "acquire") == (holder is not None):
-                error = "free" if holder is None else f"held with token {holder}"
-                return operation.completed("fail", error=error, node=completed.node)
-            token = (fence or 0) + 1 if operation.f == "acquire" else holder
-        completed, _ = await connection.transact(operation, _transaction(operation.f, token))
-        return msgspec.structs.replace(
-            completed, value=token if completed.type == "ok" else operation.value
-        )
-
-
-def _transaction(f: str, value: Any) -> list[list[Any]]:
-    """Return the transaction that grants token `value`, writes [token, value], or releases token
-    `value`.
-    """
-    if f == "acquire":
-        return [
-            ["compare", HOLDER, None],
-            ["compare", FENCE, value - 1 or None],
-            ["w", FENCE, value],
-            ["w", HOLDER, value],
-        ]
-    if f == "write":
-        return [["compare", HOLDER, value[0]], ["w", RESOURCE, value[1]]]
-    return [["compare", HOLDER, value], ["delete", HOLDER, None]]
-
-
-def _logged(operation: Operation) -> tuple[str, str, Any, Any]:
-    return logged_transaction(_transaction(operation.f, operation.value))
 
 
 class _Load(msgspec.Struct, frozen=True):
@@ -148,20 +94,15 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     return {"break_percent": (10, 20, 30)[draw.below(3)], "insists": draw.below(2) == 1, **options}
 
 
-def workload(options: Mapping[str, Any]) -> Workload:
-    """Return the workload. Options: `insists`; `break_percent`, how often a process without the
-    lock takes it from its holder.
+def operations(options: Mapping[str, Any]) -> Workload:
+    """Return the workload without client and checkers.
+
+    Options: `insists`; `break_percent`, how often a process without the lock takes it from its
+    holder.
     """
     return Workload(
         name="lock",
-        client=LockClient(insists=options["insists"]),
         generator=_Load(options["break_percent"]),
         final_generator=each_thread([{"f": "release"}, {"f": "acquire"}, {"f": "release"}]),
-        checkers=(
-            LinearizableObject("mutex"),
-            FencedLock(),
-            *shared_checkers(_logged, may_fail=("write", "release")),
-        ),
-        stimuli={"acked_sync_writes": 1, "lock_grants": 2},
         options=options,
     )

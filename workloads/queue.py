@@ -1,22 +1,18 @@
 """A queue: every element is dequeued once, in the order of the enqueues.
 
 Operations: ``enqueue`` x, every x once; ``dequeue``, completed with the element, or with None if
-the queue was empty. Both are transactions with one micro-operation. At the end, with all faults
-healed, every process dequeues until the queue is empty. Clients repeat requests until they have an
-answer: a dequeue with an unknown outcome may have removed an element, and then a lost element could
-not be recognised. Sources: Jepsen's ``queue`` and its ``total-queue`` checker.
+the queue was empty. At the end, with all faults healed, every process dequeues until the queue is
+empty. Sources: Jepsen's ``queue`` and its ``total-queue`` checker.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, ClassVar
+from typing import Any
 
 import msgspec
 
 from cluster.worlds.tape import Stream
-from harness.check.run_checker import LinearizableObject
-from harness.checkers.objects.total_queue import TotalQueue
 from harness.checkers.run.availability import RECOVERY_LIMIT_NS
 from harness.generator import (
     PENDING,
@@ -31,38 +27,6 @@ from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
-from workloads.reference.kv_checkers import logged_transaction, shared_checkers
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
-
-KEY = "queue"
-"""The key of the queue, a list."""
-
-
-class QueueClient(KeyValueClient):
-    """Enqueues and dequeues."""
-
-    repeats = 50
-    """Outlasts an episode without a majority: a dequeue of unknown outcome leaves the
-    run unknown.
-    """
-    values: ClassVar[Mapping[str, Any]] = {"dequeue": int | None}
-
-    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
-        """See `KeyValueClient`."""
-        completed, results = await connection.transact(operation, _transaction(operation))
-        if completed.type != "ok" or operation.f == "enqueue":
-            return completed
-        return msgspec.structs.replace(completed, value=results[0])
-
-
-def _transaction(operation: Operation) -> list[list[Any]]:
-    if operation.f == "enqueue":
-        return [["append", KEY, operation.value]]
-    return [["take", KEY, None]]
-
-
-def _logged(operation: Operation) -> tuple[str, str, Any, Any]:
-    return logged_transaction(_transaction(operation))
 
 
 class _Drain(msgspec.Struct, frozen=True):
@@ -91,8 +55,11 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     return {"enqueue_percent": (40, 50, 60)[draw.below(3)], **options}
 
 
-def workload(options: Mapping[str, Any]) -> Workload:
-    """Return the workload. Option: `enqueue_percent`; the other operations are dequeues."""
+def operations(options: Mapping[str, Any]) -> Workload:
+    """Return the workload without client and checkers.
+
+    Option: `enqueue_percent`; the other operations are dequeues.
+    """
 
     def make(random: RandomSource, number: int) -> NextOperation:
         if random.below(100) < options["enqueue_percent"]:
@@ -101,10 +68,7 @@ def workload(options: Mapping[str, Any]) -> Workload:
 
     return Workload(
         name="queue",
-        client=QueueClient(insists=True),
         generator=Mix(make, NumbersUsed()),
         final_generator=time_limit(RECOVERY_LIMIT_NS, each_thread(_Drain())),
-        checkers=(LinearizableObject("queue"), TotalQueue(), *shared_checkers(_logged)),
-        stimuli={"acked_sync_writes": 1, "queue_delivered": 1},
         options=options,
     )

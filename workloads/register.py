@@ -11,32 +11,11 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.reference.group_keys import keys_over
 from cluster.worlds.tape import Stream
-from harness.check.run_checker import Linearizability
-from harness.checkers.reference.durability.acknowledged import logged_register
-from harness.checkers.reference.raft.log_outcomes import outcomes_from_log
 from harness.generator import PENDING, Answer, Context, Generator, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
-
-
-class RegisterClient(KeyValueClient):
-    """Carries out reads, writes and compare-and-sets."""
-
-    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
-        """See `KeyValueClient`."""
-        key, value = operation.value
-        if operation.f == "read":
-            completed, seen = await connection.read(operation, key)
-            return msgspec.structs.replace(completed, value=[key, seen])
-        if operation.f == "cas":
-            old, new = value
-            return await connection.change(operation, op="cas", key=key, expected=old, value=new)
-        return await connection.change(operation, op="put", key=key, value=value)
 
 
 class _Load(msgspec.Struct, frozen=True):
@@ -104,20 +83,15 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def workload(options: Mapping[str, Any]) -> Workload:
-    """Return the workload. Options: `keys` (how many), `read_percent`, `cas_percent`; the other
-    operations are writes.
+def operations(options: Mapping[str, Any], keys: tuple[str, ...] = ()) -> Workload:
+    """Return the workload without client and checkers, on `keys` or else on ``r0``, ``r1`` ...
+
+    Options: `keys` (how many), `read_percent`, `cas_percent`; the other operations are writes.
     """
-    keys = keys_over(options.get("groups", 1), "r", options["keys"])
+    keys = keys or tuple(f"r{number}" for number in range(options["keys"]))
     return Workload(
         name="register",
-        client=RegisterClient(),
         generator=register_load(keys, options["read_percent"], options["cas_percent"]),
         final_generator=each_thread([{"f": "read", "value": [key, None]} for key in keys]),
-        checkers=(
-            Linearizability("register", knows=outcomes_from_log),
-            *shared_checkers(logged_register, may_fail=("cas",)),
-        ),
-        stimuli={"acked_sync_writes": 1, "operations_judged": 1},
         options=options,
     )

@@ -1,61 +1,20 @@
-"""Shared code of the transaction workloads: client, random transactions, keys in use, final reads.
+"""Shared code of the transaction workloads: random transactions, keys in use, final reads.
 
 Operations: ``txn`` [[f, key, value] ...], completed with the values read; f is ``r``, ``w`` or
-``append`` (Elle's names), keys are numbers. A transaction that only reads goes to the process's own
-node, any other to the leader. All keys of a transaction belong to one Raft group.
+``append`` (Elle's names), keys are numbers. All keys of a transaction belong to one Raft group.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, ClassVar
+from typing import Any
 
-import msgspec
-
-from cluster.reference.group_keys import key_in
-from cluster.reference.machine.kv_requests import MICRO_OPERATIONS_MAX
 from harness.generator import Generator, Generatorish, RandomSource, each_thread, limit
-from harness.history.operation import Operation
 from workloads.operation_mix import NextOperation, NumbersUsed
-from workloads.reference.kv_checkers import logged_transaction
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
-
-def _requested(operations: list[list[Any]], groups: int) -> list[list[Any]]:
-    """Return the micro-operations of the request: the store's keys are strings, and a read has no
-    value.
-    """
-    return [
-        [f, key_in(key % groups, str(key), groups), None if f == "r" else value]
-        for f, key, value in operations
-    ]
-
-
-def logged(operation: Operation, groups: int = 1) -> tuple[str, str, Any, Any] | None:
-    """Return the log request of an acknowledged transaction, None if it only read."""
-    if all(f == "r" for f, _, _ in operation.value):
-        return None
-    return logged_transaction(_requested(operation.value, groups))
-
-
-class TransactionClient(KeyValueClient):
-    """Carries out transactions, and completes them with the values read."""
-
-    values: ClassVar[Mapping[str, Any]] = {"txn": list[tuple[str, int, int | list[int] | None]]}
-
-    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
-        """See `KeyValueClient`."""
-        completed, results = await connection.transact(
-            operation, _requested(operation.value, connection.groups)
-        )
-        if completed.type != "ok":
-            return completed
-        value = [
-            [f, key, result if f == "r" else argument]
-            for (f, key, argument), result in zip(operation.value, results, strict=True)
-        ]
-        return msgspec.structs.replace(completed, value=value)
+LAST_READ_KEYS_MAX = 128
+"""The most keys of a final read; the reference cluster refuses longer transactions."""
 
 
 def draw_transaction(
@@ -97,7 +56,7 @@ def last_reads(reached: NumbersUsed, keys: int, uses_max: int, groups: int = 1) 
     def read(group: int) -> Generatorish:
         last = first_key(reached.number, keys, uses_max)
         names = [key for key in range(max(0, last - keys), last + keys) if key % groups == group]
-        return {"f": "txn", "value": [["r", key, None] for key in names[-MICRO_OPERATIONS_MAX:]]}
+        return {"f": "txn", "value": [["r", key, None] for key in names[-LAST_READ_KEYS_MAX:]]}
 
     return each_thread([limit(2, partial(read, group)) for group in range(groups)])
 

@@ -100,7 +100,7 @@ def known() -> Known:
         nemeses=frozenset(NEMESES) | {NO_NEMESIS, ALL_NEMESES, SURVIVABLE},
         bugs=frozenset(CATALOGUE),
         compats=frozenset(COMPATS),
-        faults=frozenset(OPERATIONS),
+        faults=OPERATIONS.keys(),
     )
 
 

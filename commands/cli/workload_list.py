@@ -14,5 +14,5 @@ class WorkloadCommand(click.Command):
         from workloads.catalogue import WORKLOADS
 
         with formatter.section("Workloads"):
-            formatter.write_dl([(name, entry.words) for name, entry in sorted(WORKLOADS.items())])
+            formatter.write_dl([(name, row.words) for name, row in sorted(WORKLOADS.rows.items())])
         super().format_epilog(ctx, formatter)

@@ -19,7 +19,7 @@ from cluster.worlds.world import (
     World,
 )
 from nemesis.episodes.steps import EIO_ONCE, FULL
-from nemesis.members import configuration_of, members_in
+from nemesis.members import members_in, members_of
 from nemesis.partition import Links, between, links_of, note_if_empty
 from nemesis.process import at_once, start_all
 from nemesis.targets import leader_of, leaders_of, resolve_all, service_words
@@ -80,7 +80,7 @@ class Faults:
     async def follow_members(self) -> None:
         """Note who has joined or left."""
         order = first_service([*dict.fromkeys([*self.members, *self.world.nodes])])
-        self.members = members_in(await configuration_of(self.world, self.group), order)
+        self.members = members_in(await members_of(self.world, self.group), order)
 
     def serving(self) -> list[str]:
         """Return the members that no fault keeps from serving."""

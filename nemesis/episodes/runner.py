@@ -36,7 +36,6 @@ from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import MS_NS, Faults
 from nemesis.episodes.message_steps import SAMPLE_MIN, LearnedMessages, is_enough
-from nemesis.episodes.reference_steps import ReferenceSteps
 from nemesis.episodes.refusals import Refusals, Refused
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
 from nemesis.episodes.waits import Clients, Patience, wait_until
@@ -62,6 +61,9 @@ GLANCE_NS: Final = 50 * MS_NS
 """The same where one message is enough."""
 OTHER_MESSAGES_MAX: Final = 20
 
+MakeCrashes = Callable[[Faults, Callable[[str, str], None]], Crashes]
+"""Gets the faults of a runner, and its function that notes and counts what happened."""
+
 
 class _Steps(Arguments, kw_only=True):
     steps: list[str]
@@ -69,12 +71,17 @@ class _Steps(Arguments, kw_only=True):
     end_ns: int = 0
 
 
+def _program_crashes(faults: Faults, _saw: Callable[[str, str], None]) -> Crashes:
+    return Crashes(faults)
+
+
 class EpisodeNemesis(ListedNemesis):
     """Carry out the operation ``episode``."""
 
     faults: ClassVar = {EPISODE: FaultKind((), untargeted=_Steps, check=check_steps)}
 
-    def __init__(self) -> None:
+    def __init__(self, make_crashes: MakeCrashes = _program_crashes) -> None:
+        self._make_crashes = make_crashes
         self._clients = Clients()
         self._runners: dict[str, _Runner] = {}
         """Each service has its own leaders, crash points and times."""
@@ -99,7 +106,9 @@ class EpisodeNemesis(ListedNemesis):
         """
         service = service_of(operation.value.get("order", world.nodes)[0])
         if service not in self._runners:
-            self._runners[service] = _Runner(world, self._clients, self._refusals)
+            self._runners[service] = _Runner(
+                world, self._clients, self._refusals, self._make_crashes
+            )
         done = await self._runners[service].run(operation.value)
         return operation.completed("info", {**operation.value, **done})
 
@@ -114,13 +123,17 @@ class _Runner:
     of its role and then its other words.
     """
 
-    def __init__(self, world: World, clients: Clients, refusals: Refusals | None = None) -> None:
+    def __init__(
+        self,
+        world: World,
+        clients: Clients,
+        refusals: Refusals | None = None,
+        make_crashes: MakeCrashes = _program_crashes,
+    ) -> None:
         self._world, self._clients, self._refusals = world, clients, refusals
         self._faults = Faults(world)
         is_program = isinstance(world, Programs)
-        self._crashes = (
-            Crashes(self._faults) if is_program else ReferenceSteps(self._faults, self._saw)
-        )
+        self._crashes = make_crashes(self._faults, self._saw)
         self._patience = Patience(getattr(world, "failover_ns", FIRST_PATIENCE_NS[is_program]))
         self._work_ns = WORK_NS[is_program]
         self._serve_everywhere: bool | None = None

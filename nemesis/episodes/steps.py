@@ -5,7 +5,6 @@ Words are separated and quoted as in a shell. To add a verb, add a row to `VERBS
 its name to `nemesis.episodes.runner`, or to `nemesis.episodes.faults` if it waits for nothing.
 """
 
-import fnmatch
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,7 +12,6 @@ from typing import Any, Final, get_args
 
 import msgspec
 
-from cluster.reference.node.crash_points import ALL_POINTS, FAILURE_POINTS
 from cluster.worlds.message_points import ANYBODY, CLIENTS, WORDS_MAX
 from cluster.worlds.world import DiskOperation
 from harness.errors import UserMistake
@@ -118,7 +116,10 @@ _WORDS: Final[dict[str, Sequence[str]]] = {
 
 
 def check_steps(value: Mapping[str, Any], nodes: Sequence[str]) -> None:
-    """Raise UserMistake for the first step of an episode that cannot be carried out on `nodes`."""
+    """Raise UserMistake for the first step of an episode that cannot be carried out on `nodes`.
+
+    `nemesis.catalogue.check_fault` also checks the names of crash points.
+    """
     for text in value["steps"]:
         where = f"{EPISODE}: step {text!r}:"
         try:
@@ -150,20 +151,11 @@ def _check_argument(where: str, kind: str, word: str, nodes: Sequence[str]) -> N
         digits = word.removeprefix("-") if kind == "OFFSET" else word
         if not re.fullmatch(r"[0-9]{1,10}", digits) or int(digits) > NUMBER_MAX:
             raise UserMistake(f"{where} {word!r} is no whole number up to {NUMBER_MAX:,}")
-    elif kind == "POINT" and not points_matching(word):
-        raise UserMistake(f"{where} {word!r} matches no crash point; see docs/crash-points.md")
     elif kind == "PATTERN":
         try:
             re.compile(word)
         except re.error as error:
             raise UserMistake(f"{where} {word!r} is no regular expression: {error}") from None
-
-
-def points_matching(pattern: str) -> list[str]:
-    """Return the reference cluster's points at which a node can crash that match a
-    shell pattern.
-    """
-    return [point for point in fnmatch.filter(ALL_POINTS, pattern) if point not in FAILURE_POINTS]
 
 
 def needs_of(steps: Sequence[str]) -> frozenset[str]:

@@ -15,8 +15,8 @@ from cluster.worlds.world import World, groups_of
 from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, FaultKind
-from nemesis.members import configuration_of
 from nemesis.package import ListedNemesis
+from nemesis.reference.configuration import configuration_of
 
 _MS = 1_000_000
 _POLL_NS = 100 * _MS

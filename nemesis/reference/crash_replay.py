@@ -29,10 +29,11 @@ from cluster.requests import CrashOrder, Request
 from cluster.worlds.world import World
 from harness.generator import SECOND_NS, Context, Generatorish, nemesis, once, stagger
 from harness.history.operation import Operation
-from nemesis.exact import check_crash_order
 from nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds
-from nemesis.members import configuration_of, members_in
-from nemesis.package import ListedNemesis, Package
+from nemesis.members import members_in, members_of
+from nemesis.package import Package
+from nemesis.process import CrashCleanup
+from nemesis.reference.exact import check_crash_order
 from nemesis.targets import leader_of, shuffled, targets_of
 
 _MS = 1_000_000
@@ -74,7 +75,7 @@ class _DrawnCrashPoint(Drawn, kw_only=True):
     wait_ns: Nanoseconds = STRIKE_WAIT_NS
 
 
-class CrashReplayNemesis(ListedNemesis):
+class CrashReplayNemesis(CrashCleanup):
     """Crash nodes at crash points, and start them again."""
 
     faults: ClassVar = {
@@ -104,12 +105,6 @@ class CrashReplayNemesis(ListedNemesis):
         else:
             node, exits = await self._crash_running(world, value, order)
         return operation.completed("info", {**value, "node": node, "exits": exits}, node=node)
-
-    async def undo(self, world: World) -> None:
-        """Disarm every point, and start the nodes that are down."""
-        for node in world.nodes:
-            await world.disarm(node)
-            await world.start(node)
 
     async def _crash_running(
         self, world: World, value: Mapping[str, Any], order: CrashOrder
@@ -142,7 +137,7 @@ class CrashReplayNemesis(ListedNemesis):
     ) -> tuple[str, list[int]]:
         """Crash a follower while it installs a snapshot. It is kept down until it needs one."""
         leader = await leader_of(world, order.group)
-        members = members_in(await configuration_of(world, order.group), value["order"])
+        members = members_in(await members_of(world, order.group), value["order"])
         node = next((name for name in members if name != leader), "")
         if not node:
             return "", []  # A cluster of one never installs a snapshot.

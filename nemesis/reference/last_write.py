@@ -14,7 +14,7 @@ from cluster.requests import Request
 from cluster.worlds.world import World, groups_of
 from harness.checkers.run.availability import LAST_WRITE, RECOVERY_LIMIT_NS
 from harness.history.operation import Operation
-from nemesis.members import configuration_of
+from nemesis.reference.configuration import configuration_of
 from nemesis.targets import leader_of
 
 _RETRY_NS = 200_000_000

@@ -30,8 +30,9 @@ from cluster.worlds.world import SpareNodes, World, groups_of
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, Drawn, FaultKind, drawn
-from nemesis.members import configuration_of, first_members
+from nemesis.members import first_members
 from nemesis.package import ListedNemesis, Package, random_faults
+from nemesis.reference.configuration import configuration_of
 from nemesis.targets import leader_of, shuffled, targets_of
 
 _MS = 1_000_000

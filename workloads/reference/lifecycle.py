@@ -36,7 +36,11 @@ from cluster.reference.encryption.payloads import (
     Rotation,
 )
 from cluster.reference.group_keys import keys_over
-from cluster.reference.machine.entries import encode_bootstrap_payload, encode_rotation_payload
+from cluster.reference.machine.entries import (
+    OPCODE_ROTATION,
+    encode_bootstrap_payload,
+    encode_rotation_payload,
+)
 from cluster.requests import Request
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import World
@@ -67,8 +71,9 @@ from harness.scenario import Percent
 from workloads.reference.kv_checkers import shared_checkers
 from workloads.reference.kv_client import TIMEOUT_NS, KeyValueConnection, answers_understood
 from workloads.reference.leader_client import LeaderConnection
+from workloads.reference.register import RegisterClient
 from workloads.reference.registry import COLLIDING, POISONS, RegistryClient, ending
-from workloads.register import RegisterClient, register_load
+from workloads.register import register_load
 
 _MS = 1_000_000
 
@@ -235,6 +240,9 @@ def _wrapped(key_id: int) -> str:
 
 _POISONS: Final = tuple(kind for kind in POISONS if kind not in ("kek", "malformed"))
 """Entries that may halt every replica at the end, as in the workload ``registry``."""
+
+OPCODE = OPCODE_ROTATION
+"""See `workloads.catalogue.WorkloadEntry.opcode`."""
 
 OPTIONS: dict[str, Any] = {
     "keys": Annotated[int, msgspec.Meta(ge=1, le=100)],

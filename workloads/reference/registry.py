@@ -25,7 +25,11 @@ import msgspec
 from cluster.reference.encryption.identity import full_node_id, node16
 from cluster.reference.encryption.payloads import Bootstrap, Registration
 from cluster.reference.group_keys import key_in
-from cluster.reference.machine.entries import encode_bootstrap_payload, encode_registration_payload
+from cluster.reference.machine.entries import (
+    OPCODE_REGISTRATION,
+    encode_bootstrap_payload,
+    encode_registration_payload,
+)
 from cluster.reference.machine.key_ranges import group_of
 from cluster.requests import Reply, Request
 from cluster.worlds.tape import Stream
@@ -185,6 +189,9 @@ def _complete(operation: Operation, reply: Reply, node: str) -> Operation:
         "fail" if reply.definite else "info", error=f"{reply.code}: {reply.message}", node=node
     )
 
+
+OPCODE = OPCODE_REGISTRATION
+"""See `workloads.catalogue.WorkloadEntry.opcode`."""
 
 OPTIONS: dict[str, Any] = {
     "poison": Literal[POISONS],

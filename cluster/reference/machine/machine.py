@@ -17,7 +17,7 @@ response, and the index advances.
 
 from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
-from typing import Any, Literal
+from typing import Any
 
 import msgspec
 
@@ -62,10 +62,9 @@ from cluster.reference.probe import Probe
 from cluster.reference.raft.configuration import is_configuration
 from cluster.reference.raft.messages import Entry
 from cluster.reference.storage.state_store import StateStore, StoreFailed, StoreRefused
+from cluster.requests import Durability
 
 __all__ = ["Durability", "MachineConfig", "MachineHalted", "Outcome", "StateMachine"]
-
-Durability = Literal["every", "data", "snapshot"]
 
 
 class MachineConfig(msgspec.Struct, frozen=True, kw_only=True):

@@ -4,7 +4,8 @@ from typing import Literal
 
 import msgspec
 
-Durability = Literal["every", "data", "snapshot"]
+from cluster.requests import Durability
+
 RowReplayGuard = Literal["index", "epoch"]
 
 _MS = 1_000_000

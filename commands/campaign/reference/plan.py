@@ -41,14 +41,16 @@ from harness.runner.test import Workload, triggers_of
 from harness.scenario import CRASH_REPLAY, PROFILE, REFERENCE, Scenario
 from nemesis.aim import aimed
 from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, strikes_of
-from nemesis.episodes.reference_schedule import MADE_OF
 from nemesis.episodes.schedule import EPISODES
 from nemesis.package import Package
 from nemesis.reference.catch_up import CatchUpNemesis
+from nemesis.reference.episode_schedule import MADE_OF
+from nemesis.reference.exact import ExactNemesis
+from nemesis.reference.exact_run import exact_ending, exact_nemeses
 from nemesis.reference.last_write import LastWriteNemesis
 from nemesis.reference.membership import SPARES, MembershipNemesis
+from nemesis.reference.point_names import points_to_watch
 from nemesis.reference.snapshot import SnapshotNemesis
-from nemesis.trigger_validation import points_to_watch
 from workloads.catalogue import WORKLOADS
 from workloads.exact import CLOSING, EXACT, continued, exact_load
 
@@ -111,7 +113,8 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
     all_nodes = (*nodes, *spares)
     intervals_s: dict[str, float] = {}
     if scenario.faults:
-        names, faults = [], exact_package(scenario, all_nodes)
+        names = []
+        faults = exact_package(scenario, all_nodes, exact_nemeses(), exact_ending(scenario.faults))
     else:
         about = {**about, "nodes": all_nodes, "spares": len(spares)}
         if len(named) > 1:
@@ -263,6 +266,7 @@ def _random_faults(
         random_packages(names, options, intervals_s),
         [CatchUpNemesis(), LastWriteNemesis(), SnapshotNemesis()],
         first=asked if by_user or rare else (),
+        steps=ExactNemesis,
     )
     faults = aimed(package.generator, options["groups"])
     if calm_s := options.get("calm_s"):

@@ -20,7 +20,8 @@ from cluster.worlds.tape import Stream
 from commands.campaign.seeds.settings import draw_fields, draw_options, pick
 from harness.scenario import NO_NEMESIS, PROFILE, SURVIVABLE, After, At, FaultEntry, Scenario
 from nemesis.episodes.schedule import EPISODES
-from nemesis.episodes.steps import EPISODE, points_matching
+from nemesis.episodes.steps import EPISODE
+from nemesis.reference.point_names import points_matching
 from workloads.catalogue import WORKLOADS
 from workloads.exact import EXACT
 

@@ -25,19 +25,17 @@ from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, At, FaultEntry
 from nemesis.catalogue import (
     NEED_NOT_SURVIVE,
     NEMESES,
-    NEMESIS_CLASSES,
+    SYSTEM_CLASSES,
     check_fault,
+    check_trigger,
     needs_of_fault,
 )
 from nemesis.disk_crash import REJOIN
 from nemesis.episodes.schedule import EPISODES
 from nemesis.episodes.steps import EPISODE
-from nemesis.exact import ExactNemesis
+from nemesis.exact import ExactSteps
 from nemesis.package import Composed, Package, compose
 from nemesis.process import ProcessNemesis
-from nemesis.reference.last_write import LastWriteNemesis
-from nemesis.reference.membership import MembershipNemesis
-from nemesis.trigger_validation import check_trigger
 
 WARM_UP_NS = SECOND_NS // 2
 """When faults begin. Before a leader is elected all faults have the same effect."""
@@ -57,9 +55,18 @@ def node_names(count: int) -> tuple[str, ...]:
     return tuple(f"n{number}" for number in range(1, count + 1))
 
 
-def possible_nemeses(abilities: frozenset[str], options: Mapping[str, Any]) -> list[str]:
-    """Return the nemeses that need no more than `abilities` when they are made with `options`."""
-    return [name for name, make in NEMESES.items() if make(options).needs <= abilities]
+def possible_nemeses(
+    abilities: frozenset[str], options: Mapping[str, Any], without: Collection[str] = ()
+) -> list[str]:
+    """Return the nemeses that need no more than `abilities` when they are made with `options`.
+
+    Those named in `without` are left out, and are not made.
+    """
+    return [
+        name
+        for name, make in NEMESES.items()
+        if name not in without and make(options).needs <= abilities
+    ]
 
 
 def expand_groups(named: Iterable[str], possible: list[str]) -> list[str]:
@@ -92,17 +99,29 @@ def random_packages(
 
 
 def with_ending(
-    packages: Sequence[Package], ending: Sequence[Nemesis], first: Collection[str] = ()
+    packages: Sequence[Package],
+    ending: Sequence[Nemesis],
+    first: Collection[str] = (),
+    steps: type[ExactSteps] = ExactSteps,
 ) -> Package:
     """Compose `packages` and the nemeses that end a run. Those named in `first` strike at least
-    once.
+    once. `steps` carries out single steps, such as the healing.
     """
-    last = Composed([ExactNemesis(), ProcessNemesis(), *ending])
+    last = Composed([steps(), ProcessNemesis(), *ending])
     return compose([*packages, Package(name="ending", nemesis=last, generator=None)], first=first)
 
 
-def exact_package(scenario: Scenario, nodes: tuple[str, ...]) -> Package:
-    """Return the package of a scenario's exact faults. Raises UserMistake for an invalid fault."""
+def exact_package(
+    scenario: Scenario,
+    nodes: tuple[str, ...],
+    nemeses: Sequence[Nemesis] = (),
+    ending: Sequence[str] = (),
+) -> Package:
+    """Return the package of a scenario's exact faults. Raises UserMistake for an invalid fault.
+
+    `nemeses` carry them out, by default those of a system. The operations in `ending` follow the
+    healing.
+    """
     if set(scenario.nemesis) - {NO_NEMESIS}:
         raise UserMistake("nemesis and faults: a scenario has either random faults or exact ones")
     for number, entry in enumerate(scenario.faults):
@@ -116,14 +135,11 @@ def exact_package(scenario: Scenario, nodes: tuple[str, ...]) -> Package:
                 f"faults[{number}]: at {entry.when.time_s:g} s the run is over (time_limit_s is "
                 f"{scenario.time_limit_s:g})"
             )
-    ending = [{"f": "heal"}, {"f": "disarm"}]
-    if any(entry.f in MembershipNemesis.fs for entry in scenario.faults):
-        ending.append({"f": "settle-membership"})
     return Package(
         name="exact",
-        nemesis=Composed([make() for make in (*NEMESIS_CLASSES, LastWriteNemesis)]),
+        nemesis=Composed(nemeses or [make() for make in SYSTEM_CLASSES]),
         generator=None,
-        final_generator=nemesis(ending),
+        final_generator=nemesis([{"f": f} for f in ("heal", "disarm", *ending)]),
         needs=frozenset().union(*map(needs_of_fault, scenario.faults)),
         # Others must serve while a node is down, so somebody has to ask them.
         outlasts=any(entry.f == EPISODE or entry.value.get(REJOIN) for entry in scenario.faults),

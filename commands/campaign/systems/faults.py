@@ -190,7 +190,7 @@ def check_faults(
             )
         return []
     about = {"nodes": node_names(scenario.nodes), "scope": Scope(nodes=(), verbs=())}
-    possible = [name for name in possible_nemeses(able, about) if name not in REFERENCE_ONLY]
+    possible = possible_nemeses(able, about, without=REFERENCE_ONLY)
     if not scenario.nemesis:
         for name in usual:
             check_word("faults of the system:", name, NEMESES)

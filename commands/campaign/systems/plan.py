@@ -394,8 +394,9 @@ def _load(
         promises = getattr(kind_of(system, service_of(nodes[0])), "promises", promises)
     promise = options.pop(PROMISE, promises.get(scenario.workload, variant.promise))
     asked = len(nodes)
+    entry = WORKLOADS[scenario.workload]
     workload, aside = on_system(
-        WORKLOADS[scenario.workload].make(options),
+        entry.make_for_system(options),
         variant,
         promise=promise,
         may_exit=all_may_exit(system),
@@ -413,7 +414,7 @@ def _load(
         threads=max(threads, asked) if reads_at_each_node else threads,
         drawn={name: value for name, value in options.items() if name != "nodes"},
         promises={scenario.workload: promise},
-        aside=aside,
+        aside=(*entry.aside, *aside),
         may_fail=variant.may_fail,
         stated={scenario.workload: definition} if definition else {},
     )

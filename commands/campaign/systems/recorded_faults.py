@@ -21,7 +21,7 @@ from harness.generator import SECOND_NS
 from harness.history.faults import healing_position, nemesis_invocations
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
-from nemesis.catalogue import ARGUMENTS, OPERATIONS
+from nemesis.catalogue import ARGUMENTS, SYSTEM_FAULTS
 
 _ROLES = ("leader", "follower")
 """Targets that are found again in each run if its leader is known; all others are the nodes that
@@ -58,7 +58,7 @@ def _fault(
 ) -> FaultEntry:
     """Return the fault that was invoked at `position`, with the nodes that it hit."""
     invoked = history[position]
-    if invoked.f not in OPERATIONS:
+    if invoked.f not in SYSTEM_FAULTS:
         raise UserMistake(
             f"the fault {invoked.f!r} is of a nemesis of your own, "
             "which cannot be repeated exactly; "

@@ -16,7 +16,7 @@ from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import FaultEntry, OnEvent, Scenario
 from harness.triggers import Trigger, TriggerMatcher
-from nemesis.trigger_validation import check_trigger
+from nemesis.catalogue import check_trigger
 
 
 def role(node: str, role: str) -> Event:

@@ -10,8 +10,9 @@ from commands.campaign.reference.simulation import simulate
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS
 from harness.scenario import After, At, FaultEntry, Scenario
-from nemesis.catalogue import NEMESES, NEMESIS_CLASSES, OPERATIONS, check_fault
-from nemesis.exact import crash_order
+from nemesis.catalogue import NEMESES, OPERATIONS, SYSTEM_CLASSES, check_fault
+from nemesis.reference.exact import crash_order
+from nemesis.reference.exact_run import NEMESIS_CLASSES
 
 STEPS = [
     {"f": "register", "value": {"dek_id": 1, "writer": "n1", "epoch": 1}},
@@ -234,3 +235,10 @@ def test_a_fault_whose_moment_never_came_earns_no_pass():
     assert evidence["what"] == (
         "the run ended before the fault 'kill', which waited for register (ok) number 99"
     )
+
+
+def test_systems_undo_exact_faults_in_the_order_of_the_reference_cluster():
+    """The order follows from the names of classes, and fingerprints depend on it."""
+    shared = [base for make in NEMESIS_CLASSES for base in SYSTEM_CLASSES if issubclass(make, base)]
+
+    assert shared == [*SYSTEM_CLASSES]

@@ -16,7 +16,6 @@ from commands.campaign.reference.simulation import simulate
 from commands.campaign.shrink.recorded_schedule import scenario_of
 from harness.errors import UserMistake
 from harness.scenario import At, FaultEntry, Scenario
-from nemesis.episodes.steps import check_steps
 
 pytestmark = pytest.mark.slow
 
@@ -74,7 +73,7 @@ def test_a_node_crashes_at_the_first_of_the_points_that_match() -> None:
     assert hits == [("wal.after_write_before_fsync", "power")]
     assert seen[-1].endswith("crashed at the point wal.after_*")
     with pytest.raises(UserMistake, match="matches no crash point"):
-        check_steps({"steps": ["arm-point all kill wall.* 1"]}, ["n1"])
+        run("arm-point all kill wall.* 1")
 
 
 def test_episodes_have_only_the_faults_that_are_named_beside_them() -> None:

@@ -31,7 +31,7 @@ from workloads.on_systems import ON_SYSTEMS, variant_for
 def _leaves_no_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Work in a folder of its own, and restore the catalogues."""
     monkeypatch.chdir(tmp_path)
-    catalogues: tuple[dict[str, Any], ...] = (WORKLOADS, NEMESES, ON_SYSTEMS, _FILES)
+    catalogues: tuple[dict[str, Any], ...] = (WORKLOADS.rows, NEMESES, ON_SYSTEMS, _FILES)
     before = [dict(catalogue) for catalogue in catalogues]
     yield
     for catalogue, old in zip(catalogues, before, strict=True):

@@ -11,7 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from cluster.reference.bugs.catalogue import CATALOGUE
-from cluster.reference.machine.kv_requests import KvResponse
+from cluster.reference.machine.entries import OPCODE_KV
+from cluster.reference.machine.kv_requests import MICRO_OPERATIONS_MAX, KvResponse
 from cluster.requests import Reply, ok, refused, unknown
 from cluster.worlds.tape import Stream
 from commands.campaign.reference.simulation import simulate
@@ -19,13 +20,14 @@ from commands.cli.run import command
 from harness.generator import new_context
 from harness.history.operation import Operation
 from harness.scenario import Scenario
-from workloads.bank import BankClient
 from workloads.catalogue import ON_REFERENCE, WORKLOADS
-from workloads.lock import LockClient
-from workloads.queue import QueueClient
+from workloads.reference.bank import BankClient
 from workloads.reference.kv_client import INSISTING_MAX, KeyValueConnection
+from workloads.reference.lock import LockClient
+from workloads.reference.queue import QueueClient
 from workloads.reference.session import SessionClient
-from workloads.transactions import TransactionClient, first_key, logged
+from workloads.reference.transactions import TransactionClient, logged
+from workloads.transactions import LAST_READ_KEYS_MAX, first_key
 
 STORE = sorted(set(ON_REFERENCE) - {"lifecycle", "registry", "register", "set"})
 MAY_FAIL = {"cas", "transfer", "release", "write"}
@@ -260,6 +262,23 @@ def test_every_workload_can_be_told_its_options():
                 msgspec.convert(value, entry.options[option])
 
 
+@pytest.mark.parametrize("name", [name for name in WORKLOADS if WORKLOADS[name].operations])
+def test_a_system_is_told_which_checkers_of_the_reference_cluster_it_lacks(name):
+    """The catalogue names them without importing them."""
+    entry = WORKLOADS[name]
+    checkers = entry.make(entry.swarm(Stream("plan", 1), {})).checkers
+
+    assert entry.aside == tuple(
+        checker.name for checker in checkers if getattr(checker, "needs_trace", False)
+    )
+
+
+def test_shared_workloads_fit_the_reference_cluster():
+    """They do not import its opcode or its limit for transactions."""
+    assert WORKLOADS["append"].opcode == WORKLOADS["wr"].opcode == OPCODE_KV
+    assert LAST_READ_KEYS_MAX == MICRO_OPERATIONS_MAX
+
+
 def test_documentation_and_help_name_every_workload():
     """docs/workloads.md has a row for each, and what each is about is a whole sentence."""
     docs = Path(__file__).parents[3] / "docs"
@@ -268,7 +287,9 @@ def test_documentation_and_help_name_every_workload():
     for name, entry in WORKLOADS.items():
         assert f"| `{name}` |" in page
         assert entry.words.split()[0] in shown
-        assert sys.modules[entry.make.__module__].__doc__.split("\n")[0] == f"{entry.words}."
+        assert entry.words == WORKLOADS.rows[name].words
+        module = sys.modules[(entry.operations or entry.make).__module__]
+        assert module.__doc__.split("\n")[0] == f"{entry.words}."
 
 
 def test_documentation_names_every_family_of_seeded_bugs():

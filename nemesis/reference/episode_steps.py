@@ -16,9 +16,10 @@ from cluster.worlds.world import FileDamage, FileFaults, SpareNodes
 from harness.generator import SECOND_NS
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import Faults
-from nemesis.episodes.steps import points_matching
+from nemesis.episodes.runner import EpisodeNemesis
 from nemesis.episodes.waits import wait_until
 from nemesis.members import first_members
+from nemesis.reference.point_names import points_matching
 from nemesis.targets import leader_of
 
 _ASK_NS: Final = SECOND_NS // 25
@@ -27,10 +28,15 @@ TAIL_BYTES: Final = 512
 """The end of a log stays whole: damage there cannot be told from a write that a crash tore."""
 
 
+class EpisodeNemesisOnReference(EpisodeNemesis):
+    """Carry out episodes that may have these steps."""
+
+    def __init__(self) -> None:
+        super().__init__(ReferenceSteps)
+
+
 class ReferenceSteps(Crashes):
-    """Has a method for each of these verbs, as the runner has; `saw` notes and counts what
-    happened.
-    """
+    """Each verb is the method with its name. `saw` notes and counts what happened."""
 
     def __init__(self, faults: Faults, saw: Callable[[str, str], None]) -> None:
         super().__init__(faults)
@@ -59,8 +65,8 @@ class ReferenceSteps(Crashes):
         return "" if self._faults.world.running(node) else f"point {self._pattern}"
 
     async def change(self, nodes: list[str], kind: str) -> None:
-        """Ask for a change of members as soon as one of `nodes` leads, and until it is not
-        put off.
+        """Ask for a change of members as soon as one of `nodes` leads, and again while it is
+        refused.
         """
         world = self._faults.world
 
@@ -81,12 +87,14 @@ class ReferenceSteps(Crashes):
         elects = {*nodes} - {*self._faults.out}
         await wait_until(world, asked, SECOND_NS if elects else 2 * _ASK_NS, _RETRY_NS)
 
-    async def _choose(self, kind: str, leader: str, now: dict[str, Any]) -> dict[str, list[str]]:
+    async def _choose(
+        self, kind: str, leader: str, configuration: dict[str, Any]
+    ) -> dict[str, list[str]]:
         """Return the change of this `kind`, or else a new learner, or nothing.
 
         More than half of the first members stay, because clients know no others.
         """
-        world, voters = self._faults.world, now["voters"]
+        world, voters = self._faults.world, configuration["voters"]
         first = first_members(world)
         can_spare = 2 * (len({*first} & {*voters}) - 1) > len(first)
         order = [leader] if kind == "leave" else [*self._faults.members, *voters]
@@ -97,7 +105,7 @@ class ReferenceSteps(Crashes):
             if can_spare or node not in first
         ]
         change = {
-            "promotes": now["learners"][:1] if kind in ("promote", "replace") else [],
+            "promotes": configuration["learners"][:1] if kind in ("promote", "replace") else [],
             "removes": leaving[:1] if kind in ("remove", "leave", "replace") else [],
         }
         if any(change.values()):

@@ -21,7 +21,7 @@ from harness.generator import Generatorish, RandomSource, each_thread, limit, ph
 from harness.runner.test import Workload
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 from workloads.reference.kv_checkers import shared_checkers
-from workloads.transactions import TransactionClient, logged
+from workloads.reference.transactions import TransactionClient, logged
 
 GROUPS_READ = 2
 """Reads choose among this many groups: the current one and those before it."""

@@ -9,13 +9,16 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
+import msgspec
+
 from cluster.reference.machine.entries import OPCODE_REGISTRATION, OPCODE_ROTATION
 from harness.generator import RandomSource
 from nemesis.episodes.crash_points import LOAD, START
-from nemesis.episodes.program_schedule import program_episodes
 from nemesis.episodes.schedule import Author, Scope, Steps, episodes, openings
-from nemesis.episodes.steps import CHANGES, points_matching
+from nemesis.episodes.steps import CHANGES
 from nemesis.package import Package
+from nemesis.reference.episode_steps import EpisodeNemesisOnReference
+from nemesis.reference.point_names import points_matching
 
 MADE_OF: Final = {
     **{name: name for name in ("kill", "power", "pause")},
@@ -48,7 +51,9 @@ class _ReferenceAuthor(Author):
         return f"arm-point {role} {how} {point} {nth}"
 
     def writes(self) -> str:
-        """Mostly few: its snapshots are frequent, and a node that gets one has no log to repair."""
+        """Mostly wait for few writes: snapshots are frequent, and a node that gets one has no log
+        to repair.
+        """
         return f"await-writes {self.pick(1, 1, 3, 20, 1000)}"
 
     def change(self, role: str) -> Steps:
@@ -147,12 +152,8 @@ def _points(options: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
     return {LOAD: load, START: start, "snapshot": ("snap.*",)}
 
 
-def any_episodes(options: Mapping[str, Any]) -> Package:
-    """Return the episodes of a system, which has a ``scope``, or else those of the reference
-    cluster, which are ``made_of`` the faults of some nemeses.
-    """
-    if "scope" in options:
-        return program_episodes(options["scope"])
+def reference_episodes(options: Mapping[str, Any]) -> Package:
+    """Return episodes with the faults of the nemeses in the option ``made_of``."""
     made_of: Collection[str] = options.get("made_of", ("kill",))
     nodes = tuple(options["nodes"])
     members = len(nodes) - options.get("spares", 0)
@@ -171,7 +172,7 @@ def any_episodes(options: Mapping[str, Any]) -> Package:
         if opening == "damaged_files":
             return steps
         if author.stop() and random.below(2):
-            # What its recovery has left on its disk must carry it.
+            # The node must start again from what its recovery has written.
             steps += [f"{author.stop()} touched", "restore touched"]
         if random.below(2):
             return steps
@@ -183,4 +184,5 @@ def any_episodes(options: Mapping[str, Any]) -> Package:
             second[0] = " ".join([verb, "touched", *rest])
         return [*steps, *second]
 
-    return episodes(scope, kinds, draw)
+    package = episodes(scope, kinds, draw)
+    return msgspec.structs.replace(package, nemesis=EpisodeNemesisOnReference())

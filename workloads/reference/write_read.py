@@ -18,7 +18,8 @@ from harness.runner.test import Workload
 from harness.scenario import Percent
 from workloads.operation_mix import Mix, NumbersUsed
 from workloads.reference.kv_checkers import shared_checkers
-from workloads.transactions import TransactionClient, last_reads, logged, unique_writes
+from workloads.reference.transactions import TransactionClient, logged
+from workloads.transactions import last_reads, unique_writes
 
 OPTIONS: dict[str, Any] = {
     "keys": Annotated[int, msgspec.Meta(ge=1, le=100)],

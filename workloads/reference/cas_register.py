@@ -21,7 +21,7 @@ from harness.runner.test import Workload
 from harness.scenario import Percent
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 from workloads.reference.kv_checkers import shared_checkers
-from workloads.register import RegisterClient
+from workloads.reference.register import RegisterClient
 
 VALUES = 3
 """Number of different values."""

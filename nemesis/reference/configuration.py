@@ -1,0 +1,11 @@
+"""The current Raft configuration of the reference cluster."""
+
+from cluster.reference.raft.configuration import Configuration
+from cluster.worlds.world import World
+from nemesis.members import members_of
+
+
+async def configuration_of(world: World, group: int = 0) -> Configuration:
+    """Return the configuration of `group`; see `members_of`."""
+    members = await members_of(world, group)
+    return Configuration(members.voters, members.outgoing, members.learners, members.index)

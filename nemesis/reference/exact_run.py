@@ -1,0 +1,22 @@
+"""What a run of the reference cluster with exact faults is made of."""
+
+from collections.abc import Sequence
+
+from harness.runner.client import Nemesis
+from harness.scenario import FaultEntry
+from nemesis.catalogue import CATALOGUE, classes_of
+from nemesis.reference.last_write import LastWriteNemesis
+from nemesis.reference.membership import MembershipNemesis
+
+NEMESIS_CLASSES = classes_of(CATALOGUE)
+
+
+def exact_nemeses() -> list[Nemesis]:
+    """Return the nemeses of all operations that a scenario may name, and that of the last write."""
+    return [*(make() for make in NEMESIS_CLASSES), LastWriteNemesis()]
+
+
+def exact_ending(faults: Sequence[FaultEntry]) -> list[str]:
+    """Return the operations that undo `faults`, beside those that end every run."""
+    changes_members = any(fault.f in MembershipNemesis.fs for fault in faults)
+    return ["settle-membership"] if changes_members else []

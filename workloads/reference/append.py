@@ -1,0 +1,28 @@
+"""The client and the checkers of `workloads.append` on the reference cluster."""
+
+from collections.abc import Mapping
+from functools import partial
+from typing import Any
+
+import msgspec
+
+from harness.runner.test import Workload
+from workloads.append import operations
+from workloads.reference.kv_checkers import shared_checkers
+from workloads.reference.transactions import TransactionClient, logged
+
+
+def workload(options: Mapping[str, Any]) -> Workload:
+    """Return the workload; `operations` lists its options."""
+    from harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
+
+    groups = options.get("groups", 1)
+    return msgspec.structs.replace(
+        operations(options),
+        client=TransactionClient(insists=options["insists"]),
+        checkers=(
+            Isolation(("strict-serializable",)),
+            *shared_checkers(partial(logged, groups=groups)),
+        ),
+        stimuli={"acked_sync_writes": 1},
+    )
