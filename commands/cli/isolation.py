@@ -32,11 +32,12 @@ def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None
 def seek_mounted_disks(scenarios: Sequence[Scenario]) -> None:
     """Start this command again in a user namespace, if only there the main job can mount disks."""
     from cluster.worlds.hosts.namespaces.unprivileged import mounts_only_in_namespace
-    from commands.campaign.reference.guarantees import prefers_mounted_disks
+    from commands.campaign.subjects.catalogue import subject_of
 
     # From a user namespace, neither containers nor other hosts can be reached.
     stays_here = {scenario.world for scenario in scenarios} <= {"sim", "local"}
-    if stays_here and any(map(prefers_mounted_disks, scenarios)) and mounts_only_in_namespace():
+    wanted = (subject_of(scenario.system).prefers_mounted_disks(scenario) for scenario in scenarios)
+    if stays_here and any(wanted) and mounts_only_in_namespace():
         ensure_isolation()
 
 

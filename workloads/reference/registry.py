@@ -5,14 +5,14 @@ an epoch, try smaller ones, and use identities that collide in 16 bits. Now and 
 written, which moves the durable applied index. The leader refuses entries that would halt replicas.
 At the very end one such *poison* entry may bypass the leader's check: every replica must halt at
 it, and again after a restart; one of them may be crashed while it halts. Nodes with several Raft
-groups must then serve the others, which a last write shows. `workloads.reference.rollbacks` draws the poison
-that is a rollback.
+groups must then serve the others, which a last write shows. `workloads.reference.rollbacks` draws
+the poison that is a rollback.
 
 Operations: ``register`` {dek_id, full_node_id, epoch}, completed with raft index and decision;
 ``write`` [key, value], at the very end ``write-beside``; ``read-rows``: the rows of every node;
 ``propose_raw`` {dek_id, full_node_id, epoch}, or {payload} in hexadecimal: the poison. A scenario
-file may list operations that replace the load (`workloads.reference.fixed`), with `writer`, a name, in
-place of the identity.
+file may list operations that replace the load (`workloads.reference.fixed`), with `writer`, a name,
+in place of the identity.
 """
 
 from __future__ import annotations
@@ -25,7 +25,11 @@ import msgspec
 from cluster.reference.encryption.identity import full_node_id, node16
 from cluster.reference.encryption.payloads import Bootstrap, Registration
 from cluster.reference.group_keys import key_in
-from cluster.reference.machine.entries import encode_bootstrap_payload, encode_registration_payload
+from cluster.reference.machine.entries import (
+    OPCODE_REGISTRATION,
+    encode_bootstrap_payload,
+    encode_registration_payload,
+)
 from cluster.reference.machine.key_ranges import group_of
 from cluster.requests import Reply, Request
 from cluster.worlds.tape import Stream
@@ -185,6 +189,9 @@ def _complete(operation: Operation, reply: Reply, node: str) -> Operation:
         "fail" if reply.definite else "info", error=f"{reply.code}: {reply.message}", node=node
     )
 
+
+OPCODE = OPCODE_REGISTRATION
+"""See `workloads.catalogue.WorkloadEntry.opcode`."""
 
 OPTIONS: dict[str, Any] = {
     "poison": Literal[POISONS],

@@ -18,7 +18,7 @@ COMPATS: Final = ("original",)
 
 def known() -> Known:
     """Return every name that a scenario may contain."""
-    from cluster.reference.bugs.catalogue import CATALOGUE
+    from commands.campaign.subjects.catalogue import SeededBugs
     from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, Known
     from nemesis.catalogue import NEMESES, OPERATIONS
     from workloads.catalogue import WORKLOADS
@@ -27,9 +27,9 @@ def known() -> Known:
         workloads=frozenset(WORKLOADS),
         worlds=frozenset(WORLDS),
         nemeses=frozenset(NEMESES) | {NO_NEMESIS, ALL_NEMESES, SURVIVABLE},
-        bugs=frozenset(CATALOGUE),
+        bugs=SeededBugs(),
         compats=frozenset(COMPATS),
-        faults=frozenset(OPERATIONS),
+        faults=OPERATIONS.keys(),
     )
 
 
