@@ -141,6 +141,7 @@ def test_a_module_of_a_moved_package_is_the_same_under_both_names() -> None:
         importlib.import_module("cluster.raft.nothing")
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_an_argument_that_was_renamed_is_taken_under_its_old_name() -> None:
     """So it is by functions, methods and structs, and it can be read under both names."""
     bugs = importlib.import_module("cluster.bugs.bug")
