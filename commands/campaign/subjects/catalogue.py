@@ -30,7 +30,7 @@ class SeededBugs(AbstractSet[str]):
         return iter(CATALOGUE)
 
     def __contains__(self, name: object) -> bool:
-        return name in iter(self)
+        return any(name == bug for bug in self)
 
     def __len__(self) -> int:
         return sum(1 for _ in self)

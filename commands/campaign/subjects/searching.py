@@ -80,10 +80,17 @@ class Searching(Protocol):
         """Return the run with those details of its findings that only a stored run is worth."""
         return finished
 
+    def first_different_call(self, scenario: Scenario) -> str:
+        """Simulate twice and say at which system call the runs differ; ``""``: it makes no such
+        calls.
+        """
+        return ""
+
     def first_difference(
         self, scenario: Scenario, recorded: Mapping[str, Sequence[int]], first: Finished
     ) -> str:
         """Simulate a seed that did not repeat its `first` run again, and say where runs differ."""
+        return self.first_different_call(scenario)
 
     def losses_that_matter(self, scenario: Scenario, run: RunFolder, until: float) -> str:
         """Say which losses of power losses the stored failure of `scenario` needs; ``""`` if that

@@ -91,9 +91,7 @@ class SystemSearching(Searching):
 
         return losses_that_matter(scenario, run, until)
 
-    def first_difference(
-        self, scenario: Scenario, recorded: Mapping[str, Sequence[int]], first: Finished
-    ) -> str:
+    def first_different_call(self, scenario: Scenario) -> str:
         from commands.campaign.systems.simulation import first_difference
 
         return first_difference(scenario)
