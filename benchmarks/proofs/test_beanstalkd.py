@@ -5,7 +5,7 @@ from page_commands import ROOT
 
 import reprise
 
-pytestmark = [pytest.mark.slow, pytest.mark.real]
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.long("systems")]
 
 EXAMPLE = ROOT / "examples/applications/beanstalkd"
 

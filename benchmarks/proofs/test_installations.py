@@ -22,7 +22,12 @@ import pytest
 
 from tests.real.test_tutorial import BLOCK, TUTORIAL, write
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.unpinned]
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.slow,
+    pytest.mark.unpinned,
+    pytest.mark.long("installations"),
+]
 
 ROOT = Path(__file__).parents[2]
 PYENV = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv"), "versions")

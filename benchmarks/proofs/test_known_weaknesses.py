@@ -6,7 +6,13 @@ import pytest
 
 import reprise
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(420)]
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.slow,
+    pytest.mark.timeout(420),
+    pytest.mark.long("systems"),
+    pytest.mark.lengthy,
+]
 
 KNOWN = Path(__file__).parents[2] / "examples" / "systems" / "known-weaknesses.txt"
 OPTIONS = {"redis": {"aof_load_truncated": "no"}, "postgresql": {"empty_lock_file": "keep"}}

@@ -1,5 +1,6 @@
 """Checkers beside brute force, on many more random histories than the suite takes."""
 
+import pytest
 from hypothesis import given, settings
 from transaction_histories import histories
 
@@ -8,6 +9,8 @@ from tests.property.checkers import test_transactions_brute_force as serializabi
 from tests.property.checkers import test_transactions_cycles as cycles
 from tests.property.checkers import test_transactions_weak as weak
 from tests.property.checkers import test_version_witness as witness
+
+pytestmark = [pytest.mark.long("seeds"), pytest.mark.lengthy]
 
 
 @settings(max_examples=5_000)

@@ -29,7 +29,6 @@ from tests.power.test_disk_images import (
     test_every_image_starts,
 )
 from tests.power.test_fault_model import test_every_row_of_the_fault_model_has_its_right_answer
-from tests.power.test_planted_catalogue import LONG, check_found
 from tests.power.test_planted_kv_bugs import test_the_same_seeds_are_valid_without_a_mistake
 from tests.power.test_two_crashes import test_all_schedules_of_a_small_scope_are_survived
 from tests.property.raft.test_membership_random import (
@@ -52,6 +51,8 @@ from tests.unit.systems.test_promise_model import (
     test_a_long_history_of_one_register_is_checked_quickly,
     test_a_users_register_agrees_with_the_shipped_checker,
 )
+
+pytestmark = [pytest.mark.long("seeds"), pytest.mark.lengthy]
 
 
 @pytest.fixture(scope="module")
@@ -103,9 +104,3 @@ def test_deaths_at_any_operation_lose_nothing(workload, monkeypatch):
     }
     assert facts["installs"] > 50
     assert facts["snapshots"] > 500
-
-
-@pytest.mark.parametrize("bug_id", LONG)
-def test_a_seeded_bug_that_needs_many_seeds_is_found(bug_id):
-    """Within its budget, by a seed that passes without it."""
-    check_found(bug_id)

@@ -12,7 +12,7 @@ import pytest
 
 import reprise
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems"), pytest.mark.lengthy]
 
 
 @pytest.fixture(autouse=True)

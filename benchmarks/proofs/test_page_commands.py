@@ -21,7 +21,7 @@ from page_commands import PAGES, PROOF, ROOT, Command, examples_of, files_of, ru
 from tests.conftest import NEEDS
 from tests.real.test_tutorial import is_printed
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("pages")]
 
 BUDGET = "5s"
 REPRISE = [sys.executable, "-P", str(ROOT / "commands" / "cli" / "__main__.py")]

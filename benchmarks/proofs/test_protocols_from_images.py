@@ -12,7 +12,7 @@ import pytest
 import reprise
 from cluster.systems.mongodb import _document
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
 
 ROOT = Path(__file__).parents[2]
 TOOLS = "bash sh basename cat chmod chown cp dirname env expr grep id mkdir readlink rm sed sleep"

@@ -3,10 +3,14 @@ checker that must catch it.
 
 Goal: a bug that is not found any more is a regression of the harness. Method: the search of
 ``reprise bugs score``, bug by bug; and the same scenarios with nothing planted, which must not be
-invalid.
+invalid. The long tier makes these searches. The gate replays the short runs that
+``benchmarks/short_bug_runs.py`` has stored.
 """
 
 from __future__ import annotations
+
+import tomllib
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -23,10 +27,10 @@ from harness.scenario import Scenario, check_names, check_values
 SCORED = {bug_id: bug for bug_id, bug in CATALOGUE.items() if bug.scenario is not None}
 
 LONG = ("R-C4",)
-"""Bugs that need so many seeds that ``benchmarks/proofs`` searches for them. Crash schedules find
-them sooner.
-"""
+"""Bugs that need so many seeds that a search takes long. Crash schedules find them sooner."""
 FOUND = [bug_id for bug_id in SCORED if bug_id not in LONG]
+SHORT_RUNS = tomllib.loads(Path(__file__).with_name("short_bug_runs.toml").read_text())
+"""Bug -> the fields of its scenario with which one short run shows it."""
 
 LATE_SEEDS = {
     "B-S7": 2,
@@ -98,16 +102,44 @@ def search_with_late_seed_first(bug_id):
 def check_found(bug_id):
     found = search_with_late_seed_first(bug_id)
     assert found.found, f"{bug_id} was not found in {found.seeds} seeds"
+    check_finding(found, scenario_of(SCORED[bug_id], SCORED[bug_id].scenario, found.seed))
+
+
+def check_finding(found, scenario):
     assert found.what
-    scenario = scenario_of(SCORED[bug_id], SCORED[bug_id].scenario, found.seed)
     clean = simulate(msgspec.structs.replace(scenario, bug="")).results
     assert clean["valid"] is not False, clean["evidence"][:1]
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("bug_id", SHORT_RUNS)
+def test_a_short_run_shows_a_seeded_bug_and_passes_without_it(bug_id):
+    """If a change of the simulation has spoilt the stored run, the search must find the bug."""
+    bug = SCORED[bug_id]
+    scenario = msgspec.structs.replace(scenario_of(bug, bug.scenario, 0), **SHORT_RUNS[bug_id])
+
+    result = _search(bug, 1, None, lambda _: scenario)
+
+    if result.found:
+        check_finding(result, scenario)
+    else:
+        check_found(bug_id)
+
+
+@pytest.mark.slow
+@pytest.mark.long("bugs")
 @pytest.mark.parametrize("bug_id", FOUND)
 def test_a_seeded_bug_is_found_by_a_seed_that_passes_without_it(bug_id):
     """Within its budget, by the right checker, with a finding in words."""
+    check_found(bug_id)
+
+
+@pytest.mark.slow
+@pytest.mark.long("bugs")
+@pytest.mark.lengthy
+@pytest.mark.parametrize("bug_id", LONG)
+def test_a_seeded_bug_that_needs_many_seeds_is_found(bug_id):
+    """Within its budget, by a seed that passes without it."""
     check_found(bug_id)
 
 

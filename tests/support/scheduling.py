@@ -8,16 +8,29 @@ from xdist.scheduler import LoadFileScheduling
 GROUPS = {
     "containers": r"(real|contract|proofs)/.*(docker|container|killed_harness\.py)",
     "hosts": r"(real|contract|proofs)/.*ssh",
-    "loop disks": r"real/test_(power_disk_(and_kernel|beside_ext4)|cuts_of_ext4)",
+    "loop disks": r"real/test_(power_disk_(and_kernel|beside_ext4)|cuts_of_ext4)|proofs/.*ext4",
+    "clean seeds": r"test_many_seeds\.py::test_(every_clean_seed|most_seeds|every_crash_point)",
 }
 """Group -> pattern of the ids of its tests.
 
 Each start of a container or loop disk removes those of killed runs, which other tests of the group
-count. The hosts of the world `ssh` are started once in each worker that needs them.
+count. The hosts of the world `ssh` are started once in each worker that needs them, and so are the
+runs of the clean seeds.
 """
+SPREAD = r"proofs/test_(many_seeds|known_weaknesses|page_commands|interrupts)\.py"
+"""Files that are too long for one worker, and whose tests share nothing outside the groups."""
 FIRST = (
     "containers",
+    "benchmarks/proofs/test_installations.py",
+    "benchmarks/proofs/test_six_nights.py",
     "hosts",
+    "benchmarks/proofs/test_known_weaknesses.py",
+    "benchmarks/proofs/test_shipped_systems_crash_twice.py",
+    "benchmarks/proofs/test_small_reproducer.py",
+    "benchmarks/proofs/test_mysql_settings.py",
+    "benchmarks/proofs/test_stuck_programs.py",
+    "clean seeds",
+    "benchmarks/proofs/test_many_seeds.py",
     "tests/real/test_every_shipped_system.py",
     "tests/real/test_many_machines.py",
     "tests/real/test_night_is_killed.py",
@@ -28,8 +41,17 @@ FIRST = (
     "tests/power/test_disk_images.py",
 )
 """The groups and files that take longest: the suite would wait for one that starts late."""
-REAL = (*GROUPS, "tests/real/")
+REAL = re.compile(r"containers|hosts|loop disks|tests/real/|benchmarks/proofs/(?!test_many_)")
 """How the names of the groups and files begin that mostly wait for processes. Others compute."""
+
+
+def scope_of(test: str) -> str:
+    """Return the name of the tests that run in one worker with the test of this id."""
+    for group, pattern in GROUPS.items():
+        if re.search(pattern, test):
+            return group
+    file = test.partition("::")[0]
+    return test if re.search(SPREAD, file) else file
 
 
 def next_scope(waiting: Collection[str], running: Collection[str]) -> str:
@@ -38,18 +60,18 @@ def next_scope(waiting: Collection[str], running: Collection[str]) -> str:
     One worker computes, and the others run real processes. If all did the same, they would at times
     leave the cores idle, and at other times take them from nodes that have timeouts.
     """
-    another_computes = any(not scope.startswith(REAL) for scope in running)
-    in_order = [scope for scope in (*FIRST, *waiting) if scope in waiting]
-    fitting = (scope for scope in in_order if scope.startswith(REAL) == another_computes)
+    another_computes = any(not REAL.match(scope) for scope in running)
+    longest = [scope for first in FIRST for scope in waiting if scope.startswith(first)]
+    in_order = [*longest, *waiting]
+    fitting = (scope for scope in in_order if bool(REAL.match(scope)) == another_computes)
     return next(fitting, in_order[0])
 
 
 class FileScheduling(LoadFileScheduling):
-    """The tests of a group stay together, and otherwise those of a file."""
+    """Hands out the tests by `scope_of`, in the order of `next_scope`."""
 
     def _split_scope(self, nodeid: str) -> str:
-        groups = (name for name, pattern in GROUPS.items() if re.search(pattern, nodeid))
-        return next(groups, None) or super()._split_scope(nodeid)
+        return scope_of(nodeid)
 
     def _assign_work_unit(self, node) -> None:
         running = [

@@ -1,6 +1,6 @@
 """The order in which the workers of this suite get their files."""
 
-from scheduling import next_scope
+from scheduling import next_scope, scope_of
 
 UNIT, REAL = "tests/unit/test_one.py", "tests/real/test_one.py"
 
@@ -20,3 +20,14 @@ def test_a_worker_takes_the_other_kind_when_its_own_is_done() -> None:
     """No worker is idle while a file waits."""
     assert next_scope([REAL], running=[]) == REAL
     assert next_scope([UNIT], running=["tests/test_tidy.py"]) == UNIT
+
+
+def test_the_tests_of_a_very_long_file_are_spread_and_start_early():
+    """Those that share runs or containers stay together."""
+    seeds = "benchmarks/proofs/test_many_seeds.py::test_"
+
+    assert scope_of(f"{UNIT}::test_a") == scope_of(f"{UNIT}::test_b")
+    assert scope_of(f"{seeds}a") != scope_of(f"{seeds}b")
+    assert scope_of(f"{seeds}every_clean_seed") == scope_of(f"{seeds}every_crash_point")
+    assert scope_of("benchmarks/proofs/test_interrupts.py::test_a[docker]") == "containers"
+    assert next_scope([UNIT, f"{seeds}a"], running=[]) == f"{seeds}a"

@@ -1,0 +1,130 @@
+"""The pytest plug-in that divides the tests into the gate and the long tier.
+
+A test is long if it lies in `PROOFS`, or has the mark ``long("PART")``. With
+``long("PART", gate=["ID"])`` the cases with these ids stay in the gate. Every other test is in the
+gate. CONTRIBUTING.md says how to run each tier.
+"""
+
+import hashlib
+import time
+from collections.abc import Generator
+from functools import cache
+from pathlib import Path
+
+import pytest
+from resuming import Resuming, deselect
+
+PARTS = ("bugs", "seeds", "systems", "variants", "pages", "python", "installations", "proofs")
+PROOFS = "benchmarks/proofs"
+SHARE_S = 20.0
+"""No test of a share begins later."""
+_IN_NO_SHARE = ("lengthy", "unpinned")
+_BEGAN_S = pytest.StashKey[float]()
+_NOTES = pytest.StashKey[list[str]]()
+"""Lines for the summary that say which tests were left out."""
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    add = parser.getgroup("the long tier").addoption
+    add("--long", action="store_true", help="Run the long tests that have not passed on this code.")
+    add("--part", action="append", choices=PARTS, help="Run only this part; may be repeated.")
+    add("--keep-passes", action="store_true", help="Also leave out what passed on other code.")
+    add("--share", metavar="WORD", help="Run a few long tests, which the word chooses.")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    options = config.option
+    notes = config.stash[_NOTES] = []
+    if hasattr(config, "workeroutput"):  # under xdist only the workers collect
+        config.workeroutput["notes"] = notes
+    if options.long:
+        if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
+            config.args.append(PROOFS)
+        if not options.share:
+            config.pluginmanager.register(Resuming(config, notes))
+    elif options.part or options.keep_passes or options.share:
+        raise pytest.UsageError("--part, --keep-passes and --share need --long")
+
+
+@cache
+def has_long_tests(file: Path, root: Path) -> bool:
+    """Tell from the place and the text of a file, which is faster than importing it."""
+    return file.is_relative_to(root / PROOFS) or b"mark.long(" in file.read_bytes()
+
+
+def _is_proof(item: pytest.Item) -> bool:
+    return item.nodeid.startswith(PROOFS)
+
+
+def _case_of(item: pytest.Item) -> str:
+    return item.name.partition("[")[2].removesuffix("]")
+
+
+def _part_of(item: pytest.Item) -> str | None:
+    """Return the part of a long test, and None for a test of the gate."""
+    if _is_proof(item):
+        # Only the mark of the file counts: a test that it imports may have another.
+        mark = item.parent.get_closest_marker("long")
+        return mark.args[0] if mark else "proofs"
+    mark = item.get_closest_marker("long")
+    if mark is None or not has_long_tests(item.path, item.config.rootpath):
+        return None
+    return None if _case_of(item) in mark.kwargs.get("gate", ()) else mark.args[0]
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    if config.option.long and collection_path.match("test_*.py"):
+        return None if has_long_tests(collection_path, config.rootpath) else True
+    return None
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem(collector: pytest.Collector, name: str) -> Generator:
+    """Refuse a mark that names an unknown part or case."""
+    items = yield
+    if isinstance(items, list) and items and (mark := items[0].get_closest_marker("long")):
+        if not mark.args or mark.args[0] not in PARTS:
+            raise collector.CollectError(f"{name}: the mark long needs one of {', '.join(PARTS)}")
+        if unknown := set(mark.kwargs.get("gate", ())) - set(map(_case_of, items)):
+            raise collector.CollectError(f"{name} has no cases {sorted(unknown)} for the gate")
+    return items
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator:
+    """Keep the tests of one tier."""
+    if config.option.long:
+        parts = config.option.part or PARTS
+        deselect(config, items, lambda item: _part_of(item) not in parts)
+    yield  # to -k and -m, which the counts must heed, and to pytest's order by fixtures
+    if not config.option.long:
+        _keep_gate_and_named_tests(config, items)
+    elif word := config.option.share:
+        deselect(config, items, lambda item: any(map(item.get_closest_marker, _IN_NO_SHARE)))
+        items.sort(key=lambda item: hashlib.sha256(f"{word} {item.nodeid}".encode()).digest())
+
+
+def _keep_gate_and_named_tests(config: pytest.Config, items: list[pytest.Item]) -> None:
+    def is_named(item: pytest.Item) -> bool:
+        return _is_proof(item) or item.session.isinitpath(item.path)
+
+    if long := deselect(config, items, lambda item: bool(_part_of(item)) and not is_named(item)):
+        config.stash[_NOTES].append(f"left out: {len(long)} of the long tier, which --long runs")
+
+
+def pytest_runtest_protocol(item: pytest.Item) -> bool | None:
+    """Leave a test out when the time of the share is over."""
+    began_s = item.config.stash.setdefault(_BEGAN_S, time.monotonic())
+    is_over = item.config.option.share and time.monotonic() > began_s + SHARE_S
+    return True if is_over else None
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node) -> None:
+    if hasattr(node, "workeroutput"):  # a worker that crashed has none
+        node.config.stash[_NOTES][:] = node.workeroutput["notes"]
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    for note in terminalreporter.config.stash[_NOTES]:
+        terminalreporter.write_line(note)
