@@ -12,6 +12,7 @@ from cluster.reference.bugs.bug import Bug
 from cluster.reference.bugs.catalogue import CATALOGUE
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.search.reference.bug_score import scenario_of
+from harness.errors import UserMistake
 from harness.scenario import Scenario
 
 ATTEMPTS = ((1.0, 0), (1.0, 1), (1.0, 2), (2.0, 0), (2.0, 1), (2.0, 2), (3.0, 0))
@@ -23,7 +24,10 @@ def short_run_of(bug: Bug) -> Scenario | None:
     for time_limit_s, seed in ATTEMPTS:
         usual = scenario_of(bug, bug.scenario, seed)
         scenario = msgspec.structs.replace(usual, time_limit_s=time_limit_s)
-        checkers = simulate(scenario).results.checkers
+        try:
+            checkers = simulate(scenario).results.checkers
+        except UserMistake:  # the scenario has a fault after this time limit
+            continue
         if any(name in checkers and checkers[name].valid is False for name in bug.caught_by):
             return scenario
     return None

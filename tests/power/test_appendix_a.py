@@ -49,6 +49,17 @@ SCENARIOS = sorted(
 )
 
 
+@pytest.mark.long(
+    "bugs",
+    gate=[
+        "a1-all-nodes-twice",
+        "a1-equal-epoch-replay",
+        "a2-rollback-halts",
+        "a3-collision-equal",
+        "a3-collision-greater",
+        "a3-collision-less",
+    ],
+)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
@@ -148,6 +159,7 @@ def test_the_example_files_are_valid_runs(name):
     run(example(name), 0)
 
 
+@pytest.mark.long("bugs")
 @pytest.mark.slow
 def test_the_snapshot_window_is_crossed_at_every_point():
     """A5: power lost at each point of a snapshot, on a follower and on the leader; all replicas

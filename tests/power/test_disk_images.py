@@ -35,6 +35,7 @@ def test_every_image_of_a_short_run_starts():
     assert covered.boots == 3 * covered.images
 
 
+@pytest.mark.long("bugs")
 @pytest.mark.slow
 @pytest.mark.parametrize("durability", ["data", "every", "snapshot"])
 @pytest.mark.parametrize("workload", ["registry", "set"])
@@ -87,6 +88,7 @@ def boot_no_image_after(invariant: str, monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(disk_images, "legal_images", images_until_broken)
 
 
+@pytest.mark.long("bugs", gate=["R-A8", "R-A4", "R-B1"])
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_bug_of_the_disk_is_found_without_luck(bug, monkeypatch):
@@ -118,6 +120,7 @@ def life_cycle(durability: str, rotations: int, seed: int = 0, bug: str = "") ->
     return explored(scenario, bound=4, passes=1, durability=durability, **options, **often)
 
 
+@pytest.mark.long("bugs")
 @pytest.mark.slow
 @pytest.mark.parametrize("durability", ["data", "snapshot"])
 def test_every_image_of_a_life_cycle_of_data_keys_starts(durability, thorough):
@@ -140,6 +143,7 @@ break, and what is wrong.
 """
 
 
+@pytest.mark.long("bugs")
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", HAZARDS)
 def test_a_hazard_of_data_keys_is_found_by_one_seed(bug, monkeypatch):

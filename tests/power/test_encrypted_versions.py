@@ -8,6 +8,7 @@ from harness.scenario import Scenario
 VERSIONS = {"mvcc": True, "version_retention_ms": 500}
 
 
+@pytest.mark.long("bugs", gate=["1"])
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
 def test_a_life_cycle_with_versions_is_valid(seed):
@@ -17,6 +18,7 @@ def test_a_life_cycle_with_versions_is_valid(seed):
     assert results["valid"] is True, results["evidence"]
 
 
+@pytest.mark.long("bugs")
 @pytest.mark.slow
 def test_versions_in_cleartext_are_found():
     """E-1: after a restart, versions are stored as they are."""

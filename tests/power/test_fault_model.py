@@ -32,6 +32,9 @@ def check(name: str, seed: int) -> None:
     assert {event.node for event in ends} <= hit
 
 
+@pytest.mark.long(
+    "seeds", gate=["damaged-log-is-refused", "failed-fsync-ends-the-node", "stale-disk-is-refused"]
+)
 @pytest.mark.slow
 @pytest.mark.parametrize("name", FAULT_MODEL)
 def test_every_row_of_the_fault_model_has_its_right_answer(name, thorough):

@@ -45,6 +45,8 @@ def first_finding(**parts):
     return "every seed passed"
 
 
+@pytest.mark.long("seeds")
+@pytest.mark.lengthy
 def test_the_seeds_reach_every_crash_point_and_every_ending():
     """Only the points of membership changes need another nemesis."""
     runs = [simulated(seed).results for seed in range(MAIN_JOB_SEEDS)]
@@ -69,6 +71,7 @@ OVERLOOKED = {
 }
 
 
+@pytest.mark.long("bugs", gate=["by one"])
 @pytest.mark.parametrize("kind", OVERLOOKED)
 def test_an_applier_that_overlooks_one_kind_of_rollback_is_caught(kind):
     """It takes such an entry for a replay, and halts at all others."""
@@ -146,6 +149,7 @@ def test_the_disk_shows_a_write_that_the_node_does_not_report(applier):
     assert "wrote to its disk" in first_finding(applier=applier)
 
 
+@pytest.mark.long("bugs")
 def test_a_log_that_ignores_a_failed_fsync_is_caught():
     """Some seeds have failing disks."""
 
@@ -175,6 +179,7 @@ def test_a_run_with_failing_disks_gets_mounted_ones_in_a_real_world():
     assert scenario_by_events(plan, run.history, run.trace, "local").options["disk"] == "mounted"
 
 
+@pytest.mark.long("bugs")
 def test_a_log_that_removes_segments_too_early_is_caught():
     """It keeps only the current one, which is nearly always enough if segments are large."""
 

@@ -74,6 +74,7 @@ def test_every_bug_of_the_catalogue_is_placed():
     assert {*BROKEN, *ABOUT_NO_ROW} | UNSEEN == of_the_registry
 
 
+@pytest.mark.long("bugs", gate=["B-S1"])
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", BROKEN)
 def test_bugs_are_found_and_named(bug):
@@ -86,6 +87,7 @@ def test_bugs_are_found_and_named(bug):
     )
 
 
+@pytest.mark.long("bugs", gate=["B-S11"])
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", ABOUT_NO_ROW)
 def test_bugs_without_a_row_are_found(bug):
@@ -107,6 +109,7 @@ def test_the_original_behaviour_is_invalid():
     assert first["crash_point"]
 
 
+@pytest.mark.long("bugs")
 @pytest.mark.slow
 def test_the_original_behaviour_ends_in_a_restart_loop():
     """HZ-1 is no single halt: in one of twenty seeds at least a replica fails at the same entry
@@ -145,6 +148,7 @@ def test_a_bug_reaches_the_parts_of_a_node_and_nothing_else(bug):
     assert tapes[0].draws() == tapes[1].draws()
 
 
+@pytest.mark.long("bugs", gate=["B-S6"])
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", [bug for bug in CATALOGUE if bug.startswith("B-")])
 def test_a_run_with_a_bug_is_the_clean_run_until_the_bug_matters(bug):

@@ -80,6 +80,15 @@ def test_a_coarse_mistake_is_named_at_once(bug, workload, checker, name):
     assert any(name in names_found(bug, workload, seed, checker, **quiet) for seed in (0, 1))
 
 
+@pytest.mark.long(
+    "bugs",
+    gate=[
+        "K-1-register-linearizable*",
+        "K-2-bank-bank-names3-scenario3",
+        "K-2-lock-fenced-lock-names4*",
+        "K-3-wr-isolation-names6-scenario6",
+    ],
+)
 @pytest.mark.slow
 @pytest.mark.parametrize(("bug", "workload", "checker", "names", "scenario"), FOUND)
 def test_a_bug_of_the_store_is_found_and_named(bug, workload, checker, names, scenario):
@@ -90,6 +99,7 @@ def test_a_bug_of_the_store_is_found_and_named(bug, workload, checker, names, sc
     pytest.fail(f"{bug} was not found by {checker} of {workload} in {SEEDS} seeds")
 
 
+@pytest.mark.long("bugs", gate=["append", "register"])
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", sorted({row[1] for row in FOUND}))
 def test_the_same_seeds_are_valid_without_a_mistake(workload, thorough):

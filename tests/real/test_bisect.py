@@ -79,6 +79,7 @@ def test_the_commit_of_one_signature_is_found(failure):
     assert {path: path.stat().st_mtime_ns for path in folder.rglob("*")} == before
 
 
+@pytest.mark.long("variants", gate=["false-does not build"])
 @pytest.mark.parametrize(("build", "words"), [("true", "tally"), ("false", "does not build")])
 def test_todays_program_never_stands_in_for_a_commit(failure, build, words):
     """A build that makes no program ends the bisection at once, with the reason."""
@@ -100,6 +101,7 @@ def test_the_budget_ends_a_build_that_hangs(failure):
     assert (code, result["end"], result["commit"]) == (2, "budget", None)
 
 
+@pytest.mark.long("variants")
 def test_the_second_cause_of_a_run_is_shrunk_into_its_own_folder(failure):
     """A part of its signature names it."""
     folder, run = failure

@@ -32,6 +32,7 @@ def episode(step):
     return [{"f": "episode", "when": {"kind": "at", "time_s": 0.2}, "value": value}]
 
 
+@pytest.mark.long("variants", gate=["before-True-sim", "after-False-sim"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 @pytest.mark.parametrize(("side", "valid"), [("before", True), ("after", False)])
 def test_a_message_arrives_only_if_the_crash_comes_after_it(tmp_path, world, side, valid):
@@ -46,6 +47,7 @@ def test_a_message_arrives_only_if_the_crash_comes_after_it(tmp_path, world, sid
     assert valid or step in result.data["evidence"][0]["circumstances"]
 
 
+@pytest.mark.long("variants", gate=["sim"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_crash_before_an_answer_leaves_the_work_done(tmp_path, world):
     """The client does not learn the outcome of its add, and later reads have the element."""
@@ -60,6 +62,7 @@ def test_a_crash_before_an_answer_leaves_the_work_done(tmp_path, world):
     assert unanswered & {*last_read.value}
 
 
+@pytest.mark.long("variants")
 @pytest.mark.parametrize("system", MISTAKES)
 def test_a_seed_learns_the_message_that_shows_a_bug(tmp_path, system):
     """The run replays exactly, and the program without the bug passes the same seed."""

@@ -177,6 +177,7 @@ def test_help_installs_nothing_more(checkout: Checkout) -> None:
     assert checkout.installed() == asked
 
 
+@pytest.mark.long("installations")
 def test_an_environment_is_added_to_and_its_copies_stay_as_they_are(checkout: Checkout) -> None:
     """A library of the user survives, and no file that a copy shares by a hard link is
     written to.
@@ -193,6 +194,7 @@ def test_an_environment_is_added_to_and_its_copies_stay_as_they_are(checkout: Ch
     assert {path: path.lstat().st_mtime_ns for path in copy.rglob("*")} == before
 
 
+@pytest.mark.long("installations")
 def test_a_fuller_environment_needs_no_installer(checkout: Checkout) -> None:
     """A lock that has lost lines is satisfied, also without a network."""
     lock = checkout.root / "requirements.lock"
@@ -213,6 +215,7 @@ def test_an_addition_that_fails_leaves_the_environment(checkout: Checkout) -> No
     assert [path.name for path in checkout.root.glob(".venv*")] == [".venv"]
 
 
+@pytest.mark.long("installations")
 def test_without_uv_the_pip_of_python_installs_itself(checkout: Checkout) -> None:
     """Users add their own libraries with it."""
     (checkout.programs / "uv").unlink()
@@ -222,6 +225,7 @@ def test_without_uv_the_pip_of_python_installs_itself(checkout: Checkout) -> Non
     assert (checkout.root / ".venv" / "bin" / "pip").exists()
 
 
+@pytest.mark.long("installations")
 @pytest.mark.parametrize("made_by_uv", [False, True])
 def test_a_mirror_that_only_pip_knows_is_used(
     checkout: Checkout, tmp_path: Path, made_by_uv: bool
@@ -313,6 +317,7 @@ def test_python_loads_no_file_of_ours_at_its_start(light: Checkout) -> None:
     assert "reprise" not in modules
 
 
+@pytest.mark.long("installations")
 @pytest.mark.parametrize(("forbidden", "compiled"), [("", False), ("1", True)])
 def test_a_fetched_library_is_compiled_where_python_may_not_keep_bytecode(
     light: Checkout, forbidden: str, compiled: bool
@@ -322,6 +327,7 @@ def test_a_fetched_library_is_compiled_where_python_may_not_keep_bytecode(
     assert any(light.root.glob(".venv/**/flask/*/__main__.*.pyc")) == compiled
 
 
+@pytest.mark.long("installations")
 def test_a_fetched_library_follows_the_lock(light: Checkout) -> None:
     """One that was never fetched stays away."""
     light.python("-c", "import flask")
@@ -400,6 +406,7 @@ def test_concurrent_first_starts_install_once(checkout: Checkout) -> None:
     assert [line.split()[0] for line in checkout.installed()] == ["venv", "pip"]
 
 
+@pytest.mark.long("installations")
 def test_a_start_that_was_killed_at_any_moment_leaves_nothing_behind(checkout: Checkout) -> None:
     """The next start works, and only .venv holds packages: the machine's own Python is as
     it was.

@@ -10,6 +10,7 @@ from benchmarks.primary_backup import SOURCE, built
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
+@pytest.mark.long("bugs")
 @pytest.mark.parametrize(
     ("kind", "bug"),
     [

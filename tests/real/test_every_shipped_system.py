@@ -27,6 +27,7 @@ how.
 """
 
 
+@pytest.mark.long("systems", gate=["etcd-local", "redis-local", "pysyncobj-sim"])
 @pytest.mark.parametrize(
     ("system", "world"), [(one, "local") for one in SYSTEMS] + [(one, "sim") for one in LOSING]
 )

@@ -23,6 +23,7 @@ def test_an_equal_epoch_replay_on_processes_changes_nothing(tmp_path):
     assert dump.value["disks"][hit.node]["groups"]["0"]["store"]["applied"] < hit.index
 
 
+@pytest.mark.long("variants")
 def test_a_collision_on_processes_halts_every_replica_again(tmp_path):
     """Three processes halt at one entry, three times each; the identity decides before
     any epoch.
@@ -34,6 +35,7 @@ def test_a_collision_on_processes_halts_every_replica_again(tmp_path):
     assert {event.node for event in halts} == {"n1", "n2", "n3"}
 
 
+@pytest.mark.long("variants")
 def test_a_replay_after_a_power_loss_of_all_processes_changes_nothing(tmp_path):
     """Every node loses its power at the crash point, and rebuilds its store."""
     run_replay_variant(("snapshot", "power", "all", False), tmp_path)

@@ -32,6 +32,7 @@ def explore(tmp_path, monkeypatch):
     return in_the_folder
 
 
+@pytest.mark.long("variants", gate=["run0-False"])
 @pytest.mark.parametrize(
     ("run", "valid"),
     [
@@ -51,6 +52,7 @@ def test_an_acknowledgement_counts_when_the_program_writes_it(explore, run, vali
     assert valid != "unknown" or "held output back" in found["unknown"][0]
 
 
+@pytest.mark.long("variants", gate=["echo >{data}/link/wal-cat*"])
 @pytest.mark.parametrize(
     ("writes", "reads", "named"),
     [
@@ -118,6 +120,7 @@ def test_a_count_that_is_ignored_loses_data_in_a_short_write(explore, write):
     assert cause["entry"].startswith("error not handled: short write db")
 
 
+@pytest.mark.long("variants", gate=["*-/copy"])
 @pytest.mark.parametrize(
     ("run", "check", "remark"),
     [
@@ -136,6 +139,7 @@ def test_steps_that_get_in_each_others_way_are_no_finding(explore, monkeypatch, 
     assert remark in "".join(found["remarks"])
 
 
+@pytest.mark.long("variants", gate=["False"])
 @pytest.mark.parametrize("as_function", [False, True])
 def test_no_daemon_outlives_its_step(explore, tmp_path, as_function):
     """Each holds a lock that the next step needs."""
@@ -215,6 +219,7 @@ def test_a_known_cause_is_accepted_until_it_is_fixed(explore, tmp_path):
     assert entry in Path(fixed["report"]).read_text()
 
 
+@pytest.mark.long("variants")
 def test_a_cause_travels_with_its_check_and_a_broken_check_reproduces_nothing(tmp_path):
     """The script needs a second file. Broken, it fails just as it did on the image."""
     (project := tmp_path / "project" / "tools").mkdir(parents=True)
@@ -232,6 +237,7 @@ def test_a_cause_travels_with_its_check_and_a_broken_check_reproduces_nothing(tm
     assert (kept.returncode, "has kept" in kept.stdout) == (0, True), kept.stderr
 
 
+@pytest.mark.long("variants")
 def test_a_replay_that_fails_in_another_way_says_so(tmp_path):
     """Another number is no other way."""
     (words := tmp_path / "words").write_text("3 rows are lost")
@@ -245,6 +251,7 @@ def test_a_replay_that_fails_in_another_way_says_so(tmp_path):
     assert (other.returncode, "fails in another way" in other.stdout) == (2, True)
 
 
+@pytest.mark.long("variants")
 def test_an_exploration_is_an_entry_of_a_night(tmp_path):
     """Its files are beside the plan, and the night's copy of a cause replays."""
     (plans := tmp_path / "plans").mkdir()

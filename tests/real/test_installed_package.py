@@ -57,6 +57,7 @@ def installation(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
+@pytest.mark.long("installations")
 def test_the_command_runs_beside_a_package_of_the_same_name(installation: Path) -> None:
     """The installed command runs simulated nodes and real ones, from any folder."""
     program = installation / "venv" / "bin" / "reprise"
@@ -79,6 +80,7 @@ def test_a_new_system_runs_from_any_folder(
     assert "VALID  register on mydb" in run(*command, folder=tmp_path)
 
 
+@pytest.mark.long("installations")
 def test_the_package_replays_the_run_of_a_checkout(installation: Path, tmp_path: Path) -> None:
     """Both have other packages installed, and the node runs on the Python of each."""
     program = installation / "venv" / "bin" / "reprise"
@@ -89,6 +91,7 @@ def test_the_package_replays_the_run_of_a_checkout(installation: Path, tmp_path:
     assert "\nidentical: " in run(program, "replay", "store/latest", folder=tmp_path)
 
 
+@pytest.mark.long("installations")
 def test_an_ordinary_user_finds_lost_writes_outside_a_checkout(
     installation: Path, tmp_path: Path, require: Callable[[str, str], str]
 ) -> None:
@@ -136,6 +139,7 @@ def test_fails(chaos):
 """
 
 
+@pytest.mark.long("installations")
 def test_pytest_finds_the_fixture_in_a_project_with_its_own_harness(
     installation: Path, tmp_path: Path
 ) -> None:
@@ -245,6 +249,7 @@ def test_a_module_with_the_name_of_one_of_ours_is_the_projects(python: Path, pro
     assert f"has imported {project}/reports/page.py" in output
 
 
+@pytest.mark.long("installations")
 def test_a_simulated_node_imports_its_own_folders(python: Path, project: Path) -> None:
     """So does its system's file, in a run that a test starts with the fixture."""
     run(python.with_name("reprise"), "new", "system", "mydb", folder=project)
@@ -257,6 +262,7 @@ def test_a_simulated_node_imports_its_own_folders(python: Path, project: Path) -
     assert "1 passed" in run(python, "-m", "pytest", "-W", "error", folder=project)
 
 
+@pytest.mark.long("installations")
 def test_a_type_checker_sees_our_types_and_the_projects(python: Path, project: Path) -> None:
     """It runs no import hook, and finds the packages by the path alone."""
     code = "from cluster.node_names import service_of; from reports.monthly import TOTAL; "
@@ -266,6 +272,7 @@ def test_a_type_checker_sees_our_types_and_the_projects(python: Path, project: P
     assert "tuple[str, int]" in output.replace("builtins.", "")
 
 
+@pytest.mark.long("installations")
 def test_removing_it_leaves_the_other_package(installation: Path) -> None:
     """No file of the other distribution is touched."""
     python = installation / "venv" / "bin" / "python"

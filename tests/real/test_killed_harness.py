@@ -95,6 +95,7 @@ def wait_until_empty(left):
         time.sleep(0.2)
 
 
+@pytest.mark.long("variants")
 def test_rules_are_removed_also_if_the_journal_is_lost(journals, left):
     """The kernel shows which rules have no network any more."""
     (journal,) = journals.glob("*/changes/*.json")

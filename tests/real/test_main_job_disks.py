@@ -55,6 +55,7 @@ def test_with_mounted_disks_nothing_is_taken_on_trust(tmp_path, require):
     assert "trust" not in output.partition("report:")[0]
 
 
+@pytest.mark.long("bugs", gate=["no sync"])
 @pytest.mark.parametrize(
     ("module", "right", "wrong", "finding"),
     [
@@ -80,6 +81,7 @@ def test_a_node_that_reports_wrongly_is_caught(*, module, right, wrong, finding,
     assert finding in output
 
 
+@pytest.mark.long("variants", gate=["mounting fails"])
 @pytest.mark.parametrize(
     "variable", ["PATH", "FUSE_LIBRARY_PATH"], ids=["no fusermount3", "mounting fails"]
 )

@@ -36,6 +36,7 @@ def run(store: Path, opening: str, mistake: str, **drawn) -> reprise.Result:
     )
 
 
+@pytest.mark.long("bugs", gate=["syncs again", "newest timestamp wins"])
 @pytest.mark.parametrize("mistake", fragile.MISTAKES)
 def test_a_planted_bug_is_found_by_its_kind_of_fault(tmp_path: Path, mistake: str) -> None:
     """Clients miss what was acknowledged."""
@@ -45,6 +46,9 @@ def test_a_planted_bug_is_found_by_its_kind_of_fault(tmp_path: Path, mistake: st
     assert result.data["evidence"][0]["checker"] in ("set", "linearizable")
 
 
+@pytest.mark.long(
+    "bugs", gate=["wrong_clocks-faults-clock-set", "failing_disk-episodes-disk errors"]
+)
 @pytest.mark.parametrize(
     ("opening", "table", "fact"),
     [
@@ -82,6 +86,7 @@ def run_quorum(store: Path, **fields) -> reprise.Result:
     return reprise.run("register", system=quorum.__file__, **usual | fields)
 
 
+@pytest.mark.long("bugs")
 def test_a_fault_falls_between_the_two_rounds_of_a_quorum_write(tmp_path: Path) -> None:
     """About every second episode shows the bug. The store without it passes that seed."""
     run = partial(
@@ -107,6 +112,7 @@ def test_an_episode_follows_one_of_several_leaders(tmp_path: Path) -> None:
     assert [note.partition(": ")[2] for note in seen[:3]] == ["resume n3", "kill n2", "n3 leads"]
 
 
+@pytest.mark.long("bugs")
 def test_the_node_of_an_armed_crash_is_the_latest(tmp_path: Path) -> None:
     """The steps after it would otherwise hit a healthy node."""
     steps = ["arm-disk n2 kill before write '*' 1", "await-crash", "restore latest", "await-calm"]
@@ -125,6 +131,7 @@ def test_several_leaders_are_no_change_of_the_leader(tmp_path: Path) -> None:
     assert run_quorum(tmp_path, nemesis=["none"]).data["facts"]["leader_changes"] == 0
 
 
+@pytest.mark.long("bugs")
 def test_a_stored_budget_does_not_shorten_a_longer_time_limit(tmp_path: Path) -> None:
     """An episode that begins after that budget still makes its faults."""
     drawn = {"episodes": ["crashes"], "budget_s": 0.1}
@@ -136,6 +143,7 @@ def test_a_stored_budget_does_not_shorten_a_longer_time_limit(tmp_path: Path) ->
     assert completed.value["nodes"]
 
 
+@pytest.mark.long("bugs")
 def test_the_load_is_thin_only_while_an_episode_waits(tmp_path: Path) -> None:
     """No write succeeds while messages take longer than a round may."""
     value = {"steps": ["slow-motion 400", "await-writes 1", "sleep 1000", "await-calm"]}

@@ -38,6 +38,7 @@ def simulated(workload: str, store: Path, seed: int = 1, **options: object) -> r
     return reprise.run(workload, system=SYSTEM, world="sim", **more)
 
 
+@pytest.mark.long("bugs", gate=["register"])
 @pytest.mark.parametrize("workload", ["watch", "register"])
 def test_the_correct_store_passes(workload, tmp_path) -> None:
     """It goes through a power loss; benchmarks/planted_promises.py has the other workloads."""
@@ -47,6 +48,7 @@ def test_the_correct_store_passes(workload, tmp_path) -> None:
     assert result.data["checkers"][PLANTED[workload][1]]["valid"] is True
 
 
+@pytest.mark.long("bugs", gate=["register"])
 @pytest.mark.parametrize("workload", PLANTED)
 def test_the_planted_bug_is_found(workload, tmp_path) -> None:
     """The checker of the workload reports it."""
@@ -59,6 +61,7 @@ def test_the_planted_bug_is_found(workload, tmp_path) -> None:
     assert any(words in found["what"] for found in verdict["evidence"])
 
 
+@pytest.mark.long("bugs")
 def test_a_run_stored_without_workload_rules_replays_with_the_first(tmp_path) -> None:
     """The newest rules have other loads, so their history would differ."""
     simulated("bank+lock+watch", tmp_path, workload_rules=1)

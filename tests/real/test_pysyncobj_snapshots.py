@@ -12,6 +12,7 @@ import reprise
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
+@pytest.mark.long("systems")
 def test_elements_in_a_snapshot_survive_a_kill_of_all_nodes(
     tmp_path: Path, require: Callable[[str, str], str]
 ) -> None:

@@ -57,6 +57,7 @@ def needs_root(require: Callable[[str, str], str]) -> None:
     require("namespaces", "takes something away from a process of its own")
 
 
+@pytest.mark.long("variants")
 def test_a_daemon_that_cannot_be_used_is_refused(
     tmp_path: Path, closed_port: str, require: Callable[[str, str], str]
 ) -> None:
@@ -117,6 +118,7 @@ def test_a_program_that_is_missing_is_named(
     assert "try: apt-get install -y fuse3" in line
 
 
+@pytest.mark.long("variants")
 def test_disks_that_cannot_be_mounted_are_refused(
     tmp_path: Path, require: Callable[[str, str], str]
 ) -> None:
@@ -134,6 +136,7 @@ def test_disks_that_cannot_be_mounted_are_refused(
     assert "try: sudo" in line
 
 
+@pytest.mark.long("variants", gate=["front3-sim-words3-(ptrace)-offered3"])
 @pytest.mark.parametrize(
     ("front", "world", "words", "obstacle", "offered"),
     [
@@ -185,6 +188,9 @@ def test_a_compose_file_without_rights_for_docker_is_refused(tmp_path: Path, req
     assert "dial unix" not in line
 
 
+@pytest.mark.long(
+    "variants", gate=["-the world ssh needs hosts: --hosts", "--hosts {} --ssh-key /nowhere-'*"]
+)
 @pytest.mark.parametrize(
     ("words", "message"),
     [

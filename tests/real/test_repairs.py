@@ -68,6 +68,7 @@ def test_a_repaired_run_passes_and_replays_without_its_file(tally):
     assert reprise.replay(result).data["identical"]
 
 
+@pytest.mark.long("variants")
 def test_a_repair_that_discards_acknowledged_data_is_found(tally):
     """The refusal is accepted, and the loss behind it fails the search."""
     known = tally.with_name("known.txt")
@@ -83,6 +84,7 @@ def test_a_repair_that_discards_acknowledged_data_is_found(tally):
     ]
 
 
+@pytest.mark.long("variants")
 def test_a_search_whose_nodes_all_stay_down_is_unknown(tally):
     """The repair does not help, so no data is read back."""
     known = tally.with_name("known.txt")
@@ -101,6 +103,7 @@ def application(folder, script, steps, database="redis"):
     return reprise.run("set", **episode(system, steps))
 
 
+@pytest.mark.long("variants", gate=["redis"])
 @pytest.mark.parametrize("database", ["redis", "valkey"])
 def test_a_dependency_is_repaired_unasked_while_its_worker_exits(database, require, tmp_path):
     """The worker has no port, and panics whenever its database is away."""
@@ -115,6 +118,7 @@ def test_a_dependency_is_repaired_unasked_while_its_worker_exits(database, requi
     assert ["redis-check-aof" in one["known"] for one in result.data["accepted"]] == [True]
 
 
+@pytest.mark.long("variants")
 @pytest.mark.parametrize(
     "script", [f"test -e ran && exit 1; touch ran; {WORKS}", f"{WORKS}; kill -SEGV $$"]
 )
@@ -138,6 +142,7 @@ def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):
     assert "1 of worker: panic: order N has no price" in capsys.readouterr().out
 
 
+@pytest.mark.long("variants")
 def test_a_worker_that_starts_slowly_crashes_at_each_of_its_messages(tmp_path):
     """Its start takes longer than the wait for a message."""
     sends = "for key in aa bb cc; do redis-cli -h {db-1} get $key; done"

@@ -157,6 +157,7 @@ def hit(result, f: str) -> list[str]:
     return [one for one in result.history if one.f == f][-1].value["nodes"]
 
 
+@pytest.mark.long("variants", gate=["local"])
 @pytest.mark.parametrize("world", ["local", "docker"])
 def test_a_system_in_toml_has_a_service_without_clients(files, world):
     """On real processes; ``all`` are the own nodes."""

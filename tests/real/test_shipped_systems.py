@@ -44,6 +44,7 @@ def run(
     return reprise.run(workload, system=system, store=tmp_path, **settings)
 
 
+@pytest.mark.long("systems")
 def test_a_failure_is_reproduced_from_its_folder(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -83,6 +84,7 @@ def test_a_run_keeps_what_explains_it(tmp_path: Path) -> None:
     assert result.data["stepped_aside"]
 
 
+@pytest.mark.long("systems")
 def test_postgresql_is_serializable_after_a_power_loss(tmp_path: Path) -> None:
     """The server runs as a user of its own and recovers by itself."""
     result = run(tmp_path, "append", "postgresql", at(1.5, "power-loss"), time_limit_s=2.5)
@@ -91,6 +93,7 @@ def test_postgresql_is_serializable_after_a_power_loss(tmp_path: Path) -> None:
     assert result.data["promise"] == "serializable"
 
 
+@pytest.mark.long("systems")
 def test_etcd_survives_the_power_loss_of_all_nodes(tmp_path: Path) -> None:
     """Three nodes find each other again."""
     result = run(tmp_path, "register", "etcd", at(1.0, "power-loss", duration_ns=50_000_000))
@@ -99,6 +102,7 @@ def test_etcd_survives_the_power_loss_of_all_nodes(tmp_path: Path) -> None:
     assert result.data["facts"]["power_losses"] == 3
 
 
+@pytest.mark.long("systems")
 def test_pysyncobj_loses_elements_at_a_power_loss(tmp_path: Path) -> None:
     """Its log is mapped into memory and never fsynced."""
     result = run(tmp_path, "set", "pysyncobj", at(1.5, "power-loss", duration_ns=50_000_000))
@@ -160,6 +164,7 @@ Server((sys.argv[1], 6379), Connection).serve_forever()
 """
 
 
+@pytest.mark.long("systems")
 def test_a_node_that_was_killed_while_it_started_serves_before_the_next_fault(
     tmp_path: Path,
 ) -> None:
@@ -180,6 +185,7 @@ def test_a_node_that_was_killed_while_it_started_serves_before_the_next_fault(
     assert any(killed[0] < time_ns < killed[4] for time_ns in added)
 
 
+@pytest.mark.long("systems")
 def test_the_program_in_the_reference_runs(tmp_path: Path, monkeypatch: Any) -> None:
     """The example of docs/python.md does what it says."""
     monkeypatch.chdir(tmp_path)

@@ -49,6 +49,7 @@ def simulated(folder: Path, prepare: str, seed: int) -> tuple[str, list[str]]:
     return ending.fingerprint, (run / "nodes/n1/node.log").read_text().splitlines()[:8]
 
 
+@pytest.mark.long("variants")
 def test_all_seeds_get_the_files_of_one_preparation(tmp_path: Path, monkeypatch) -> None:
     """A seed is the same as the first of its process and as a later one, and sees an edit."""
     _, first = simulated(tmp_path, PREPARE, 1)
@@ -98,6 +99,7 @@ def test_nodes_that_are_prepared_side_by_side_are_also_prepared_once(tmp_path: P
     assert found[0] == found[1]
 
 
+@pytest.mark.long("variants", gate=["always-0-seeds0"])
 @pytest.mark.parametrize(("appendfsync", "code", "seeds"), [("always", 0, [0, 1]), ("no", 1, None)])
 def test_a_search_runs_only_a_failure_twice(
     tmp_path: Path, monkeypatch, capsys, *, appendfsync: str, code: int, seeds: list[int] | None

@@ -76,6 +76,7 @@ def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: A
     assert "reprise" not in lab.run(0, "cat", "/proc/self/mounts")
 
 
+@pytest.mark.long("variants")
 def test_a_firewall_between_hosts_is_named(tmp_path: Path, capsys: Any) -> None:
     """The run is refused before a program starts, and leaves no folder on the hosts."""
     lab = ssh_lab.lab()

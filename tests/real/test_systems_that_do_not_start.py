@@ -14,6 +14,7 @@ from harness.toml_writer import dumps
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
+@pytest.mark.long("variants", gate=["exits"])
 @pytest.mark.parametrize(
     ("script", "code", "says"),
     [
@@ -58,6 +59,7 @@ def test_a_system_that_does_not_stay_is_refused(
     assert str(tmp_path) not in processes
 
 
+@pytest.mark.long("variants")
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_a_job_that_a_hook_leaves_is_not_blamed_on_the_command(
     tmp_path: Path, require: Callable[[str, str], str], world: str

@@ -32,6 +32,8 @@ FIRST = (
     "clean seeds",
     "benchmarks/proofs/test_many_seeds.py",
     "tests/real/test_every_shipped_system.py",
+    "tests/real/test_bisect.py",
+    "tests/real/test_readme.py",
     "tests/real/test_many_machines.py",
     "tests/real/test_night_is_killed.py",
     "tests/real/test_two_users.py",

@@ -8,6 +8,7 @@ gate. CONTRIBUTING.md says how to run each tier.
 import hashlib
 import time
 from collections.abc import Generator
+from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path
 
@@ -56,8 +57,8 @@ def _is_proof(item: pytest.Item) -> bool:
     return item.nodeid.startswith(PROOFS)
 
 
-def _case_of(item: pytest.Item) -> str:
-    return item.name.partition("[")[2].removesuffix("]")
+def _is_case(item: pytest.Item, pattern: str) -> bool:
+    return fnmatchcase(item.name.partition("[")[2].removesuffix("]"), pattern)
 
 
 def _part_of(item: pytest.Item) -> str | None:
@@ -69,7 +70,8 @@ def _part_of(item: pytest.Item) -> str | None:
     mark = item.get_closest_marker("long")
     if mark is None or not has_long_tests(item.path, item.config.rootpath):
         return None
-    return None if _case_of(item) in mark.kwargs.get("gate", ()) else mark.args[0]
+    is_in_gate = any(_is_case(item, pattern) for pattern in mark.kwargs.get("gate", ()))
+    return None if is_in_gate else mark.args[0]
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -85,8 +87,9 @@ def pytest_pycollect_makeitem(collector: pytest.Collector, name: str) -> Generat
     if isinstance(items, list) and items and (mark := items[0].get_closest_marker("long")):
         if not mark.args or mark.args[0] not in PARTS:
             raise collector.CollectError(f"{name}: the mark long needs one of {', '.join(PARTS)}")
-        if unknown := set(mark.kwargs.get("gate", ())) - set(map(_case_of, items)):
-            raise collector.CollectError(f"{name} has no cases {sorted(unknown)} for the gate")
+        for pattern in mark.kwargs.get("gate", ()):
+            if not any(_is_case(item, pattern) for item in items):
+                raise collector.CollectError(f"{name} has no case {pattern!r} for the gate")
     return items
 
 

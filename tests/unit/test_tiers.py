@@ -26,14 +26,17 @@ markers =
 CONFTEST = """
 import os, pathlib, pytest, signal, tiers
 
+def act(moment):
+    exec(compile(os.environ.get(moment, ""), moment, "exec"))
+
 @pytest.fixture(autouse=True)
 def note_and_act(request):
     name = request.node.name.removeprefix("test_")
     with open("ran", "a") as file:
         print(name, file=file)
-    exec(os.environ.get(f"before_{name}", ""))
+    act(f"before_{name}")
     yield
-    exec(os.environ.get(f"after_{name}", ""))
+    act(f"after_{name}")
 """
 TESTS = """
 import os, pytest
@@ -119,7 +122,7 @@ def test_what_is_named_runs_whatever_its_tier(project):
 
 @pytest.mark.parametrize(
     ("right", "wrong", "message"),
-    [('"bugs"', '"bug"', "needs one of bugs, "), ('["1"]', '["3"]', "has no cases ['3']")],
+    [('"bugs"', '"bug"', "needs one of bugs, "), ('["1"]', '["3"]', "has no case '3'")],
 )
 def test_a_mark_with_an_unknown_part_or_case_is_an_error(project, right, wrong, message):
     """Otherwise a test would leave its tier unnoticed."""

@@ -101,6 +101,7 @@ def test_counterexamples_of_monitors_have_no_order(model):
     assert shown > HISTORIES // 10
 
 
+@pytest.mark.long("seeds", gate=["register", "kv", "multi-register", "set", "counter", "queue"])
 @pytest.mark.slow
 @pytest.mark.parametrize("model", MODELS)
 def test_counterexamples_of_searches_have_no_order(model):
@@ -118,6 +119,17 @@ def test_counterexamples_of_searches_have_no_order(model):
     assert shown
 
 
+@pytest.mark.long(
+    "seeds",
+    gate=[
+        "register-breadths0",
+        "register-breadths1",
+        "cas-register-breadths0",
+        "mutex-breadths0",
+        "mutex-breadths1",
+    ],
+)
+@pytest.mark.lengthy
 @pytest.mark.slow
 @pytest.mark.parametrize("breadths", [BREADTHS, (JitSettings(1, 4),)])
 @pytest.mark.parametrize("model", ["register", "cas-register", "mutex"])

@@ -14,6 +14,7 @@ def agrees(write, seed, count):
         assert disagreement(drawn(rng, write)) == ""
 
 
+@pytest.mark.long("seeds", gate=["0-append", "1-w"])
 @pytest.mark.parametrize("write", ["append", "w"])
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))

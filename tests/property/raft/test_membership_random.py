@@ -112,6 +112,15 @@ def failing_seed(mutant):
     return None
 
 
+@pytest.mark.long(
+    "bugs",
+    gate=[
+        "ChangesBeforeOwnCommit",
+        "CountsLearners",
+        "NeverLeavesJoint",
+        "SnapshotsTheFirstConfiguration",
+    ],
+)
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.__name__)
 def test_bugs_of_membership_are_found(mutant):

@@ -172,6 +172,22 @@ def failing_seed(mutant):
     return None
 
 
+@pytest.mark.long(
+    "bugs",
+    gate=[
+        "CommitsByCount",
+        "CommitsOnOneAck",
+        "AcknowledgesBeforeTheDisk",
+        "VotesForAnyLog",
+        "VotesTwice",
+        "CountsLateVotes",
+        "ReadsWithoutAsking",
+        "TakesCommitsBack",
+        "SkipsThePreviousEntry",
+        "NeverNoticesLoss",
+        "NeverSyncsItsTerm",
+    ],
+)
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.__name__)
 def test_a_bug_of_raft_is_found(mutant):

@@ -33,6 +33,7 @@ def test_tape(size, numbers):
     chaos.recover()
 
 
+@pytest.mark.long("seeds", gate=["0"])
 @pytest.mark.slow
 @pytest.mark.parametrize("block", range(4))
 def test_seeds(block):

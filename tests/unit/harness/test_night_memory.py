@@ -226,6 +226,7 @@ def test_after_a_failed_build_nothing_is_tested(tmp_path):
     assert [(one["subject"], one["is_dirty"]) for one in results["commits"]] == [("Break it", True)]
 
 
+@pytest.mark.long("variants")
 @pytest.mark.slow
 def test_a_cause_of_the_reference_cluster_is_accepted_fixed_and_back(tmp_path):
     """Its entry repeats one seed, so only the reproducer can show the fix."""

@@ -251,6 +251,7 @@ def cut_off_after(looks: int, scenario: Scenario, monkeypatch) -> RunResult:
         return simulate(scenario).results
 
 
+@pytest.mark.long("seeds", gate=["register"])
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ON_REFERENCE)
 def test_a_correct_cluster_that_is_cut_off_has_no_violation(workload: str, monkeypatch) -> None:
