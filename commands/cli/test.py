@@ -18,13 +18,23 @@ _ROOT = Path(__file__).resolve().parents[2]
 @click.command(name="test", context_settings={"ignore_unknown_options": True})
 @click.option("--quick", is_flag=True, help="Skip tests that are slow or start real processes.")
 @click.option("--long", is_flag=True, help="Run or resume the long tier in place of the gate.")
+@click.option(
+    "--part", "parts", multiple=True, metavar="NAME", help="With --long: run only this part."
+)
+@click.option(
+    "--keep-passes", is_flag=True, help="With --long: resume although the code has changed."
+)
 @click.argument("pytest_arguments", nargs=-1, type=click.UNPROCESSED)
-def command(quick: bool, long: bool, pytest_arguments: tuple[str, ...]) -> int:
+def command(
+    quick: bool,
+    long: bool,
+    parts: tuple[str, ...],
+    keep_passes: bool,
+    pytest_arguments: tuple[str, ...],
+) -> int:
     """Run the project's own tests. Further arguments are passed to pytest.
 
-    Without options this runs the gate, which every change must pass. After --long, --part NAME
-    chooses a part, and --keep-passes goes on although the code has changed.
-
+    Without options this runs the gate, which every change must pass.
     With REPRISE_REQUIRE=all, a skipped test fails.
     """
     if quick and long:
@@ -35,6 +45,8 @@ def command(quick: bool, long: bool, pytest_arguments: tuple[str, ...]) -> int:
         raise UserMistake("pytest is missing; ./reprise test installs it")
     selection = ["-m", "not slow and not real"] if quick else []
     tier = ["--long"] if long else []
+    tier += [f"--part={part}" for part in parts]
+    tier += ["--keep-passes"] if keep_passes else []
     count = (os.cpu_count() or 1) + (0 if quick else 2)  # tests of real processes mostly wait
     workers = [] if {"-n", "--pdb", "-s"} & set(pytest_arguments) else ["-n", str(count)]
     pytest = [sys.executable, "-m", "pytest", *workers, *tier, *selection, *pytest_arguments]
