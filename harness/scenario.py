@@ -57,9 +57,10 @@ FIRST_RULES = 1
 READ_BACK_RULES = 3
 OUTAGE_RULES = 4
 STACK_RULES = 4
-NEWEST_RULES = OUTAGE_RULES
-"""The option for which loads and checkers the workloads of a system have, and its values. A stored
-run is repeated with those that it had.
+EPISODE_RULES = 5
+NEWEST_RULES = EPISODE_RULES
+"""The option for which loads, checkers and episodes the run of a system has, and its values. A
+stored run is repeated with those that it had.
 """
 
 ALL_NEMESES = "all"

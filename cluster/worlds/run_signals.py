@@ -24,6 +24,8 @@ class RunSignals(msgspec.Struct):
     """Whether the workload ``jobs`` runs, whose effects must go on within that time too."""
     lasting_exits: tuple[str, ...] = ()
     """See `harness.scenario.Drawn`."""
+    rules: int = 0
+    """See `harness.scenario.WORKLOAD_RULES`."""
 
 
 def signals_of(world: World) -> RunSignals:

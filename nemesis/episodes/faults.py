@@ -8,6 +8,7 @@ from typing import Final, Literal, cast
 
 from cluster.node_names import first_service, service_of
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.run_signals import signals_of
 from cluster.worlds.world import (
     ClockFaults,
     DiskFault,
@@ -18,9 +19,11 @@ from cluster.worlds.world import (
     RealtimeFaults,
     World,
 )
+from harness.scenario import EPISODE_RULES
+from nemesis.episodes.cuts import Cut, Cuts
 from nemesis.episodes.steps import EIO_ONCE, FULL
 from nemesis.members import members_in, members_of
-from nemesis.partition import Links, between, links_of, note_if_empty
+from nemesis.partition import between, links_of, note_if_empty
 from nemesis.process import at_once, start_all
 from nemesis.targets import leader_of, leaders_of, resolve_all, service_words
 
@@ -59,7 +62,7 @@ class Faults:
         self.newest_leader = self._former_leader = ""
         self.other_leaders: Counter[str] = Counter()
         """The leaders of the other shards, if the system names several."""
-        self._cuts: dict[str, Links] = {}
+        self._cuts = Cuts(stays_whole=signals_of(world).rules < EPISODE_RULES)
         self._slow_links = False
         self._drifting: list[str] = []
         self._latest: list[str] = []
@@ -187,14 +190,15 @@ class Faults:
             one for one in dict.fromkeys([*self.members, *self.world.nodes]) if one not in nodes
         ]
         order = first_service([*nodes, *rest])
-        links = links_of(shape, order, self.world.nodes) if shape else between(nodes, rest)
-        note_if_empty(self.world, links)
-        self._cuts |= dict.fromkeys(nodes, links)
+        links = links_of(shape, order, self.world.nodes) if shape else None
+        cut = Cut(tuple(nodes), tuple(rest), links)
+        note_if_empty(self.world, cut.links())
+        self._cuts.add(cut)
         await self.set_links()
 
     async def set_links(self, more: Sequence[tuple[str, str]] = ()) -> None:
         """Cut the links of all nodes that are cut off, and `more`; heal the others."""
-        links = [*dict.fromkeys([*(link for cut in self._cuts.values() for link in cut), *more])]
+        links = [*dict.fromkeys([*self._cuts.links(), *more])]
         await (self.world.cut(links) if links or self._in_slow_motion else self.world.heal())
 
     async def slow_links(self, nodes: Sequence[str], delay_ms: str) -> None:
@@ -285,7 +289,7 @@ class Faults:
     async def restore(self, nodes: Sequence[str]) -> list[str]:
         """Let `nodes` take part again; return those that were started."""
         ways = {node: self.out.pop(node) for node in nodes if node in self.out}
-        if [self._cuts.pop(node) for node in ways if node in self._cuts]:
+        if self._cuts.restore([*ways]):
             await self.set_links()
         for node in ways:
             await self.world.resume(node)

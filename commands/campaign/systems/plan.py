@@ -222,6 +222,7 @@ def plan_system(
     ready = ReadyNemesis(lambda lost: timeouts.end_load(hopeless=lost and is_drawn))
     faults = system_faults(scenario, system, ready)
     if signals:
+        signals.rules = clients.rules
         signals.lasting_exits = scenario.drawn.lasting_exits
     if signals and clients.read_back and _is_calm_between_episodes(scenario, load):
         signals.recovery_ns = max(limits.rejoin_ns, clients.settle_ns if load.stated else 0)

@@ -1,0 +1,49 @@
+"""The partitions in force during an episode, and the links that they cut. Pure."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from nemesis.partition import Links, between
+
+
+class Cut(NamedTuple):
+    """`nodes` are cut off from the `rest`, or else only the links of a `shape` are cut."""
+
+    nodes: tuple[str, ...]
+    rest: tuple[str, ...]
+    shape: Links | None = None
+
+    def links(self, left: Sequence[str] = ()) -> Links:
+        """Return the links that are cut once these of its nodes have `left` it for the rest."""
+        if self.shape is not None:
+            return [] if self.nodes[0] in left else self.shape  # a shape lies around the first
+        return between([node for node in self.nodes if node not in left], [*self.rest, *left])
+
+
+class Cuts:
+    """Each node is in the last cut that named it, until it is restored.
+
+    A cut that `stays_whole` holds all its nodes until the last one is restored. Stored runs need
+    that rule to replay exactly.
+    """
+
+    def __init__(self, *, stays_whole: bool) -> None:
+        self._stays_whole = stays_whole
+        self._of_node: dict[str, Cut] = {}
+
+    def add(self, cut: Cut) -> None:
+        """Put the nodes of `cut` into it."""
+        self._of_node |= dict.fromkeys(cut.nodes, cut)
+
+    def restore(self, nodes: Sequence[str]) -> bool:
+        """Take `nodes` out of their cuts; return whether any was in one."""
+        return bool([self._of_node.pop(node) for node in nodes if node in self._of_node])
+
+    def links(self) -> Links:
+        """Return the links that are cut now, some of them several times."""
+        return [link for cut in self._of_node.values() for link in cut.links(self._left(cut))]
+
+    def _left(self, cut: Cut) -> list[str]:
+        if self._stays_whole:
+            return []
+        return [node for node in cut.nodes if self._of_node.get(node) is not cut]
