@@ -30,7 +30,14 @@ from harness.records.failure_cause import causes_of, fails_for
 from harness.records.night_causes import KnownCause, needed_of_reproducer
 from harness.records.night_evidence import Sample, SeenCause
 from harness.records.night_sightings import SCENARIO_KEYS, shrunk_for
-from harness.scenario import Known, Scenario, load_scenario
+from harness.scenario import (
+    EPISODE_RULES,
+    FIRST_RULES,
+    WORKLOAD_RULES,
+    Known,
+    Scenario,
+    load_scenario,
+)
 from harness.store import RunFolder, open_run
 
 RATE_HITS: Final = 5
@@ -73,6 +80,16 @@ def for_today(
     options |= {name: value for name, value in now.items() if name in changed}
     keys = ("system", "accept", "keep_program", *SCENARIO_KEYS)
     return replace(stored, options=options, **{name: getattr(today, name) for name in keys})
+
+
+def with_its_faults(stored: Scenario, rules: int) -> Scenario:
+    """Return a scenario that ran under `rules`, with the newest rules that make the same faults.
+
+    Other faults might miss its cause, which would then pass for fixed.
+    """
+    if not FIRST_RULES <= rules < EPISODE_RULES:
+        return stored
+    return replace(stored, options={WORKLOAD_RULES: EPISODE_RULES - 1, **stored.options})
 
 
 class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
@@ -140,7 +157,8 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
 
     def _attempts(self, cause: KnownCause, run: RunFolder) -> tuple[Attempt, Scenario]:
         """Return the `run` that has failed, and the scenario that repeats it with other seeds."""
-        stored = repeatable = load_scenario(run.read_scenario(), self.known)
+        stored = load_scenario(run.read_scenario(), self.known)
+        stored = repeatable = with_its_faults(stored, run.read_results().workload_rules)
         subject = subject_of(stored.system)
         if not subject.quick_seeds:  # slow seeds cannot wait for the same faults to come by chance
             with suppress(UserMistake):  # the faults of a user's nemesis cannot be written down

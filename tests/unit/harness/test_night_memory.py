@@ -13,7 +13,7 @@ import pytest
 
 from commands.campaign.nightly.project import inputs_of
 from commands.campaign.nightly.pruning import prune
-from commands.campaign.nightly.reproducers import for_today
+from commands.campaign.nightly.reproducers import for_today, with_its_faults
 from commands.cli import main
 from harness.checkers.run.crash_facts import has_struck_alike
 from harness.errors import UserMistake
@@ -277,3 +277,11 @@ def test_the_headline_of_a_night_names_a_thin_search(tmp_path, thin):
     write_pages(PLAN, night)
 
     assert ("The search of “db” was thin" in night.index.read_text()) == bool(thin)
+
+
+@pytest.mark.parametrize(("stored", "tonight"), [(0, None), (2, 4), (4, 4), (5, None)])
+def test_a_reproducer_keeps_the_rules_of_its_episodes(stored, tonight):
+    """The reference cluster has no such rules, and stores 0."""
+    scenario = with_its_faults(Scenario(workload="set"), stored)
+
+    assert scenario.options.get("workload_rules") == tonight
