@@ -5,7 +5,8 @@ none of them.
 """
 
 import ast
-from collections.abc import Callable, Iterator, Mapping, MutableMapping
+from collections import UserDict
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from importlib import import_module
 from pathlib import Path
@@ -121,30 +122,16 @@ class _ReferenceOnly:
         return _description(ast.get_docstring(ast.parse(file.read_bytes())))
 
 
-class _Catalogue(MutableMapping[str, WorkloadEntry]):
+class _Catalogue(UserDict[str, Any]):
     """Name -> entry. The names and the `rows` can be listed without an import."""
 
-    def __init__(self, rows: dict[str, WorkloadEntry | _ReferenceOnly]) -> None:
-        self.rows = rows
+    @property
+    def rows(self) -> dict[str, WorkloadEntry | _ReferenceOnly]:
+        return self.data
 
     def __getitem__(self, name: str) -> WorkloadEntry:
         row = self.rows[name]
         return row.entry if isinstance(row, _ReferenceOnly) else row
-
-    def __setitem__(self, name: str, entry: WorkloadEntry) -> None:
-        self.rows[name] = entry
-
-    def __delitem__(self, name: str) -> None:
-        del self.rows[name]
-
-    def __contains__(self, name: object) -> bool:
-        return name in self.rows
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(self.rows)
-
-    def __len__(self) -> int:
-        return len(self.rows)
 
 
 WORKLOADS = _Catalogue(

@@ -206,3 +206,12 @@ def test_every_row_of_the_moved_names_leads_to_a_name() -> None:
     places = [place.split(":") for place in NAMES]
 
     assert [one for one in places if not hasattr(importlib.import_module(one[0]), one[1])] == []
+
+
+@pytest.mark.slow
+def test_the_table_of_workloads_can_be_copied_and_joined_like_a_dict() -> None:
+    """Its entries of the reference cluster are loaded on demand, also in the copy."""
+    workloads = importlib.import_module("workloads.catalogue").WORKLOADS
+    mine = {"mine": workloads["set"]}
+
+    assert dict(workloads.copy() | mine) == {**workloads, **mine}
