@@ -47,7 +47,11 @@ def test_an_example_is_valid_and_its_control_is_not(reprise, example, world):
     workload = "test-commands" if "antithesis" in example else "set"
     words = ["run", workload, "--system", EXAMPLES / example, "--world", world]
 
-    safe, control = reprise(*words), reprise(*words, **CONTROLS[example])
+    safe = reprise(*words)
+    if "sentinel" in example:  # a few random faults may all spare the disks of its two servers
+        words = ["run", "--scenario", EXAMPLES / "redis-sentinel/power-loss.toml", "--world", world]
+        assert reprise(*words).startswith("VALID")
+    control = reprise(*words, **CONTROLS[example])
 
     assert safe.startswith("VALID"), safe
     assert control.startswith("INVALID"), control

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from cluster.reference.node.crash_points import CATALOGUE
+from cluster.reference.node.crash_points import CATALOGUE, SEGMENT_POINTS
 from tests.determinism.test_fingerprints import test_a_seed_is_the_same_in_three_processes
 from tests.power.test_appendix_a import (
     test_concurrent_registrations_halt_nothing,
@@ -68,7 +68,7 @@ def test_every_crash_point_is_hit(found):
     Those of changes of membership need such changes; `test_membership_nemesis` and the examples
     have them.
     """
-    expected = {point for point in CATALOGUE if not point.startswith("join.")}
+    expected = {point for point in CATALOGUE | SEGMENT_POINTS if not point.startswith("join.")}
     assert set(found["crash_points_hit"]) == expected
     assert found["below_minimum"] == []
 

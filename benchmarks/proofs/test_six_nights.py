@@ -121,7 +121,8 @@ def test_the_same_states_with_the_rules_of_the_original(tmp_path):
     assert halt in known.read_text()
 
     known.write_text("")
-    for _ in range(4):  # a rare cause needs the clean runs of several nights
+    # A rare cause needs hundreds of clean runs. How many a night has depends on the machine.
+    for _ in range(12):
         code, states = night(tmp_path, REFERENCE.format(budget="90s", compat=""))
         if "open" not in states.values():
             break

@@ -1,4 +1,5 @@
-# A primary, a replica and three sentinels; system.py has the client. With SYNC=no a run fails.
+# A primary, a replica and three sentinels; system.py has the client.
+# With SYNC=no, the scenario power-loss.toml fails.
 x-server: &server
   build: .
   healthcheck:
