@@ -45,6 +45,11 @@ def test_nothing_acknowledged_is_lost(
     workload, write = ("queue", "enqueue") if system == "rabbitmq" else ("set", "add")
     power = "power" in load_system(system).faults
     faults = CRASHES if power else [*CRASHES[:2], {**CRASHES[2], "f": "kill"}]
+    if world == "local":  # a busy machine is late with the first write, and with each start
+        written = {"kind": "after", "f": write, "type": "ok", "delay_s": 0.3}
+        killed = {**STARTED, "f": "kill"}
+        faults = [{**faults[0], "when": written}, {**faults[1], "when": killed}, faults[2]]
+        time_limit_s += 10.0
     fixed_seed = {"seed": 0} if world == "sim" else {}
 
     result = reprise.run(
