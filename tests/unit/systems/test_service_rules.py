@@ -15,6 +15,7 @@ from cluster.systems.attributes import check_attributes
 from cluster.systems.described import described
 from cluster.systems.system import Node, Service, System
 from cluster.trace import Stopped
+from cluster.worlds.run_signals import RunSignals
 from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.faults import system_faults
 from commands.campaign.systems.services import excusing_exits
@@ -89,7 +90,7 @@ def test_episodes_of_a_service_have_only_its_faults() -> None:
 
 def test_an_episode_undoes_slow_disks_and_clocks_at_another_service() -> None:
     """Or they would last beyond the end of the faults."""
-    world = AsyncMock(nodes=NODES, capabilities=frozenset())
+    world = AsyncMock(nodes=NODES, capabilities=frozenset(), signals=RunSignals())
     faults = Faults(world)
 
     async def episode() -> None:
