@@ -18,6 +18,8 @@ _PREPARE = """
 set -e
 made=$(mktemp -d -p /dev/shm || mktemp -d)
 trap 'rm -rf "$made"' EXIT
+# In a shared /tmp, servers that start together delete the temporary tables of one another.
+export TMPDIR="$made"
 mariadb-install-db --no-defaults --datadir="$made/db" --skip-test-db --innodb-log-file-size=8M
 cp -a "$made/db" "$1/db"
 """
