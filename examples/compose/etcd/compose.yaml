@@ -1,4 +1,7 @@
 # Three members of etcd. With DATA=/scratch they keep their data in memory, and a run fails.
+x-reprise:
+  keep_variables: [DATA]  # no secret, and a replay needs it
+
 x-member: &member
   build: .
   tmpfs: [/scratch]
