@@ -58,7 +58,8 @@ READ_BACK_RULES = 3
 OUTAGE_RULES = 4
 STACK_RULES = 4
 EPISODE_RULES = 5
-NEWEST_RULES = EPISODE_RULES
+EVERYDAY_RULES = 6
+NEWEST_RULES = EVERYDAY_RULES
 """The option for which loads, checkers and episodes the run of a system has, and its values. A
 stored run is repeated with those that it had.
 """

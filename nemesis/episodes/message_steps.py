@@ -1,90 +1,107 @@
-"""Learn which kinds of message nodes send, and choose one at which to crash them. Pure.
+"""The steps of episodes that crash nodes at their messages."""
 
-Each kind gets its turn, however rare it is. A crash at a random message would mostly hit heartbeats
-and polls.
-"""
+from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Sequence
-from statistics import median_low
-from typing import Final
+from typing import Final, cast
 
+from cluster.worlds.errors import WorldFailed
 from cluster.worlds.message_points import MessageKind, MessagePoint
+from cluster.worlds.run_signals import outage
 from cluster.worlds.tape import Stream
+from cluster.worlds.world import (
+    MessageCrashes,
+    Moment,
+    MomentStrike,
+)
+from harness.checkers.run.message_crashes import AT_MESSAGES
+from harness.generator import SECOND_NS
+from nemesis.episodes.course import Course
+from nemesis.episodes.faults import MS_NS, Faults
+from nemesis.episodes.message_kinds import SAMPLE_MIN, LearnedMessages, is_enough
 
-TURNS_MAX: Final = 3
-"""A frequent kind gets up to so many turns for each one of the others. It may stand for several
-steps that look alike, as prepared statements do.
-"""
-NUMBER_MAX: Final = 20
-"""A crash comes at one of the next messages of its kind. The very first ones would all belong to
-the start of a node that has just crashed.
-"""
-SAMPLE_MIN, SAMPLE_ENOUGH = 40, 200
-SIGHTINGS: Final = 4
-"""Between these sizes, a sample must have so many messages for each different one."""
-
-
-def is_enough(sample: Sequence[MessageKind]) -> bool:
-    """Return whether most kinds have come again. One that was seen once would pass for data."""
-    return len(sample) >= min(SAMPLE_ENOUGH, max(SAMPLE_MIN, SIGHTINGS * len({*sample})))
-
-
-def kinds_in(sample: Sequence[MessageKind]) -> Counter[MessageKind]:
-    """Count messages by the longest beginning that they share with another one.
-
-    Further words are data, or the noise of encryption, and would not come again.
-    """
-
-    def beginnings(message: MessageKind) -> list[MessageKind]:
-        sizes = range(len(message.words), -1, -1)
-        return [message._replace(words=message.words[:size]) for size in sizes]
-
-    shared = Counter(kind for message in sample for kind in beginnings(message))
-    kinds = Counter(
-        next(kind for kind in beginnings(message) if shared[kind] > 1 or not kind.words)
-        for message in sample
-    )
-    # A single message shares its beginning with a longer kind, at which its crash would come.
-    return Counter({kind: count for kind, count in kinds.items() if count > 1 or not kind.words})
+SAMPLE_NS: Final = 500 * MS_NS
+"""Messages are watched for this long, and again while too few were seen."""
+GLANCE_NS: Final = 50 * MS_NS
+"""The same where one message is enough."""
+OTHER_MESSAGES_MAX: Final = 20
+FIRST_MESSAGE_NS: Final = 15 * SECOND_NS
+"""How long a node that was started again may take to send something."""
 
 
-class LearnedMessages:
-    """What the nodes of one service were last seen to send, and where they have crashed."""
+class MessageSteps:
+    """Has a method for each of these verbs. A step waits for a message for `work_ns`."""
 
-    def __init__(self) -> None:
-        self._kinds: Counter[MessageKind] = Counter()
-        self._tried: Counter[MessageKind] = Counter()
-        self._has_usual_side: dict[int, bool] = {}
-        """For the first turn of all kinds, their second, and so on."""
+    def __init__(self, faults: Faults, course: Course, work_ns: int) -> None:
+        self._world, self._faults, self._course = faults.world, faults, course
+        self._work_ns = work_ns
+        self._messages = LearnedMessages()
+        self._has_messages = False
 
-    def see(self, sample: Sequence[MessageKind]) -> None:
-        """Replace the last sample: roles may have changed since."""
-        self._kinds = kinds_in(sample)
+    async def watch_messages(self, nodes: list[str]) -> None:
+        """Learn which messages the nodes send, if this machine can show them."""
+        world = cast("MessageCrashes", self._world)
+        sample: list[MessageKind] = []
+        end_ns = self._world.now_ns() + self._work_ns
+        try:
+            while not is_enough(sample) and self._world.now_ns() < end_ns:
+                sample += await world.sample_messages(nodes, SAMPLE_NS)
+                if len(sample) >= SAMPLE_MIN and not self._faults.elsewhere:
+                    break  # only a service among others gets a crash for every kind
+        except WorldFailed as failure:
+            self._course.saw(f"no message can be seen: {failure}", "messages not watched")
+        self._messages.see(sample)
+        self._has_messages = bool(sample)
 
-    def untried(self) -> int:
-        """Return how many kinds have had no turn. They are chosen next."""
-        return len(self._kinds.keys() - self._tried.keys())
+    async def await_messages(self, nodes: list[str]) -> None:
+        """Wait until nodes whose messages were learned send again."""
+        if self._has_messages and not await outage(self._world, self._sends_in_time(nodes)):
+            self._course.saw("no message was sent")
+            self._has_messages = False  # or each further step would wait as long
 
-    def choose(self, draw: Stream) -> tuple[MessagePoint, int] | None:
-        """Draw a crash point and the number of its message; None if nothing was sent.
+    async def _sends_in_time(self, nodes: list[str]) -> bool:
+        world = cast("MessageCrashes", self._world)
+        end_ns = self._world.now_ns() + FIRST_MESSAGE_NS
+        while not await world.sample_messages(nodes, GLANCE_NS):
+            if self._world.now_ns() >= end_ns:
+                return False
+        return True
 
-        Three of four crashes come before an answer, or after any other message. Then work is done
-        of which the side that asked for it never learns. The side is drawn once for a round of all
-        kinds: crashes before one message and after the next would leave out the time between them.
+    async def crash_at_message(self, nodes: list[str], how: MomentStrike, seed: str) -> None:
+        """Crash a node at a message that was learned; the episode is repeated with that message.
+
+        If none was learned, the first node crashes at once.
         """
-        if not self._kinds:
-            return None
-        usual = median_low(self._kinds.values())
+        role = self._course.take_back()
+        chosen = self._messages.choose(Stream("message", int(seed)))
+        if chosen is None:
+            self._course.record(how, nodes[0])
+            await self._faults.stop(nodes[:1], how)
+            return
+        point, number = chosen
+        side = "after" if point.after else "before"
+        step = [side, point.receiver, " ".join(point.words), str(number)]
+        self._course.record("crash-at-send", role, how, *step)
+        await self.crash_at_send(nodes, how, *step)
 
-        def next_turn(kind: MessageKind) -> tuple[bool, float]:
-            turns = min(TURNS_MAX, max(1, self._kinds[kind] // usual))
-            return kind in self._tried, (self._tried[kind] + draw.fraction()) / turns
+    async def crash_at_other_messages(self, _nodes: list[str], how: str, seed: str) -> None:
+        """Replace this step with a restart and a crash for each kind that has had no turn."""
+        role = self._course.take_back()
+        for turn in range(min(OTHER_MESSAGES_MAX, self._messages.untried())):
+            crash = f"crash-at-message {role} {how} {int(seed) + turn}"
+            steps = [f"restore {role}", "await-writes 1", f"await-messages {role}", crash]
+            self._course.coming.extendleft(reversed(steps))
 
-        kind = min(self._kinds, key=next_turn)
-        self._tried[kind] += 1
-        is_usual = self._has_usual_side.setdefault(self._tried[kind], draw.below(4) > 0)
-        after = kind.is_answer != is_usual
-        # The wait may be no longer than the sample was, and the node must first start again.
-        number = 1 + draw.below(min(NUMBER_MAX, 1 + self._kinds[kind] // 2))
-        return MessagePoint(kind.receiver, kind.words, after), number
+    async def crash_at_send(self, nodes: list[str], how: MomentStrike, *step: str) -> None:
+        """Wait until one of the nodes sends such a message, and crash it there."""
+        side, receiver, words, number = step
+        point = MessagePoint(receiver, tuple(words.split()), after=side == "after")
+        moment = Moment("send", how, int(number), message=point)
+        node = await cast("MessageCrashes", self._world).strike_at(nodes, moment, self._work_ns)
+        if not node:
+            self._course.saw(f"no node came to the {point.describe()}", "messages awaited in vain")
+            return
+        self._faults.note([node], "down")
+        self._course.done["struck"][node] = point.describe()
+        crash = f"{node} crashed just {side} the {point.describe()}"
+        self._course.done.setdefault(AT_MESSAGES, []).append([self._world.now_ns(), crash])
+        self._course.saw(crash, "crashes at messages")

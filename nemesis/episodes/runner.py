@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Any, ClassVar, Final, cast
@@ -13,8 +13,6 @@ import msgspec
 from cluster.node_names import service_of
 from cluster.requests import Request
 from cluster.worlds.damage import DamageImpossible
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.message_points import MessageKind, MessagePoint
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import (
@@ -22,20 +20,17 @@ from cluster.worlds.world import (
     FileDamage,
     FileFaults,
     MemberChanges,
-    MessageCrashes,
-    Moment,
-    MomentStrike,
     Programs,
     World,
 )
-from harness.checkers.run.message_crashes import AT_MESSAGES
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
+from nemesis.episodes.course import Course
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import MS_NS, Faults
-from nemesis.episodes.message_steps import SAMPLE_MIN, LearnedMessages, is_enough
+from nemesis.episodes.message_steps import MessageSteps
 from nemesis.episodes.refusals import Refusals, Refused
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
 from nemesis.episodes.waits import Clients, Patience, wait_until
@@ -55,11 +50,6 @@ REACTION_NS: Final = 300 * MS_NS
 also how long its recovery may go on after it has begun to serve.
 """
 LEAD_TRIES: Final = 2
-SAMPLE_NS: Final = 500 * MS_NS
-"""Messages are watched for this long, and again while too few were seen."""
-GLANCE_NS: Final = 50 * MS_NS
-"""The same where one message is enough."""
-OTHER_MESSAGES_MAX: Final = 20
 
 MakeCrashes = Callable[[Faults, Callable[[str, str], None]], Crashes]
 """Gets the faults of a runner, and its function that notes and counts what happened."""
@@ -119,7 +109,7 @@ class EpisodeNemesis(ListedNemesis):
 
 
 class _Runner:
-    """Each verb is a method of this class, or else of its `Crashes` or `Faults`. It takes the nodes
+    """Each verb is a method of this class, or else of one of its parts. It takes the nodes
     of its role and then its other words.
     """
 
@@ -132,8 +122,9 @@ class _Runner:
     ) -> None:
         self._world, self._clients, self._refusals = world, clients, refusals
         self._faults = Faults(world)
+        self._course = Course(world)
         is_program = isinstance(world, Programs)
-        self._crashes = make_crashes(self._faults, self._saw)
+        self._crashes = make_crashes(self._faults, self._course.saw)
         self._patience = Patience(getattr(world, "failover_ns", FIRST_PATIENCE_NS[is_program]))
         self._work_ns = WORK_NS[is_program]
         self._serve_everywhere: bool | None = None
@@ -142,10 +133,7 @@ class _Runner:
         """Since when the cluster is without its leader; -1: it is not."""
         self._crash_wait_ns = 0
         self._maintaining = 0
-        self._messages = LearnedMessages()
-        self._has_messages = False
-        self._coming: deque[str] = deque()
-        self._done: dict[str, Any] = {}
+        self._messages = MessageSteps(self._faults, self._course, self._work_ns)
 
     async def run(self, value: dict[str, Any]) -> dict[str, Any]:
         """Carry out one episode and return what happened."""
@@ -153,16 +141,15 @@ class _Runner:
         await faults.begin(value.get("order", self._world.nodes), value.get("group", 0))
         if self._is_stuck():  # further episodes would only hide why, or cure it
             return {"nodes": []}
-        self._done = {"steps": [], "seen": [], "counts": Counter(), "struck": {}}
-        done = self._done
+        self._course.begin(value["steps"])
+        done = self._course.done
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
-        self._coming = deque(value["steps"])
-        while self._coming:
-            text = self._coming.popleft()
+        while self._course.coming:
+            text = self._course.coming.popleft()
             is_late = 0 < value.get("end_ns", 0) < self._world.now_ns()
-            if (is_late or signals_of(self._world).has_failed) and self._coming:
+            if (is_late or signals_of(self._world).has_failed) and self._course.coming:
                 continue
             done["steps"].append(text)
             await self._step(*shlex.split(text))
@@ -178,22 +165,20 @@ class _Runner:
         await self._faults.undo()
 
     def _is_stuck(self) -> bool:
-        return bool(self._done.get("not_ready") or self._done.get("refused"))
+        return bool(self._course.done.get("not_ready") or self._course.done.get("refused"))
 
     async def _step(self, verb: str, *words: str) -> None:
         arguments: list[Any] = [*words]
         if words and not words[0].isdecimal():
             arguments[0] = await self._faults.nodes_in(words[0])
-            self._saw(f"{verb} {','.join(arguments[0][:1] if verb == 'lead' else arguments[0])}")
+            self._course.saw(
+                f"{verb} {','.join(arguments[0][:1] if verb == 'lead' else arguments[0])}"
+            )
         await self._method(verb)(*arguments)
 
     def _method(self, verb: str) -> Any:
-        name, parts = verb.replace("-", "_"), (self, self._crashes, self._faults)
+        name, parts = verb.replace("-", "_"), (self, self._messages, self._crashes, self._faults)
         return next(getattr(part, name) for part in parts if hasattr(part, name))
-
-    def _saw(self, words: str, counted: str = "") -> None:
-        self._done["seen"].append(f"{self._world.now_ns() / SECOND_NS:.2f} s: {words}")
-        self._done["counts"].update(filter(None, [counted]))
 
     # -- faults ------------------------------------------------------------------------------------
 
@@ -217,7 +202,7 @@ class _Runner:
                 done = await cast("FileFaults", self._world).damage(node, damage)
                 self._faults.damaged.append(node)
                 files = ", ".join(dict.fromkeys(path for path, _, _ in done["bits"]))
-                self._saw(f"bits inverted in {files}", "damaged")
+                self._course.saw(f"bits inverted in {files}", "damaged")
 
     async def remove(self, nodes: list[str]) -> None:
         """Remove the first node from the cluster; restoring it adds it with an empty disk."""
@@ -226,7 +211,7 @@ class _Runner:
         world = cast("MemberChanges", self._world)
         self._faults.note(nodes[:1], "down")
         if await world.remove_member(nodes[0], self._patience.limit_ns):
-            self._saw(f"{nodes[0]} is no member", "members removed")
+            self._course.saw(f"{nodes[0]} is no member", "members removed")
 
     async def resume(self, nodes: list[str]) -> None:
         for node in nodes:
@@ -257,7 +242,7 @@ class _Runner:
             del faults.out[leader]
             await faults.set_links()
         if await faults.leader() == node:
-            self._done["counts"]["made to lead"] += 1
+            self._course.done["counts"]["made to lead"] += 1
 
     # -- maintenance and crash points --------------------------------------------------------------
 
@@ -268,7 +253,7 @@ class _Runner:
         self._crashes.enter(running, name)
         for node in running:
             self._maintaining += 1
-            self._world.spawn(self._maintain(node, name, self._done["counts"]))
+            self._world.spawn(self._maintain(node, name, self._course.done["counts"]))
 
     async def _maintain(self, node: str, name: str, counts: Counter[str]) -> None:
         limit_ns = max(self._work_ns, self._patience.limit_ns)
@@ -289,14 +274,14 @@ class _Runner:
         self._crashes.enter(self._faults.serving())
         phase = REJOIN if phase == START and self._world.running(nodes[0]) else phase
         point = self._crashes.learned.choose(phase, Stream("crash point", int(seed)))
-        role = shlex.split(self._done["steps"].pop())[1]
+        role = self._course.take_back()
         if point is None:
             return
         words = ["arm-log", role, how, point.pattern]
         if point.operation != LOG:
             when = "after" if point.after else "before"
             words = ["arm-disk", role, how, when, point.operation, point.pattern, str(point.number)]
-        self._done["steps"].append(shlex.join(words))
+        self._course.record(*words)
         await self._method(words[0])(nodes, *words[2:])
         self._crash_wait_ns = min(2 * self._work_ns, max(SECOND_NS, point.wait_ns))
 
@@ -305,83 +290,12 @@ class _Runner:
         self._crashes.enter(self._faults.serving())
         operation, draw = "write" if error == FULL else "fsync", Stream("disk error", int(seed))
         point = self._crashes.learned.choose_files(phase, operation, draw)
-        role = shlex.split(self._done["steps"].pop())[1]
+        role = self._course.take_back()
         self._faults.note(nodes)
         if point is not None:
-            self._done["steps"].append(shlex.join(["fail-disk", role, error, point.pattern]))
+            self._course.record("fail-disk", role, error, point.pattern)
             await self._faults.fail_disk(nodes, error, point.pattern)
             self._crash_wait_ns = min(self._work_ns, max(SECOND_NS, point.wait_ns))
-
-    # -- crashes at messages -----------------------------------------------------------------------
-
-    async def watch_messages(self, nodes: list[str]) -> None:
-        """Learn which messages the nodes send, if this machine can show them."""
-        world = cast("MessageCrashes", self._world)
-        sample: list[MessageKind] = []
-        end_ns = self._world.now_ns() + self._work_ns
-        try:
-            while not is_enough(sample) and self._world.now_ns() < end_ns:
-                sample += await world.sample_messages(nodes, SAMPLE_NS)
-                if len(sample) >= SAMPLE_MIN and not self._faults.elsewhere:
-                    break  # only a service among others gets a crash for every kind
-        except WorldFailed as failure:
-            self._saw(f"no message can be seen: {failure}", "messages not watched")
-        self._messages.see(sample)
-        self._has_messages = bool(sample)
-
-    async def await_messages(self, nodes: list[str]) -> None:
-        """Wait until nodes whose messages were learned send again."""
-        if self._has_messages and not await outage(self._world, self._sends_in_time(nodes)):
-            self._saw("no message was sent")
-            self._has_messages = False  # or each further step would wait as long
-
-    async def _sends_in_time(self, nodes: list[str]) -> bool:
-        world = cast("MessageCrashes", self._world)
-        end_ns = self._world.now_ns() + FIRST_PATIENCE_NS[True]
-        while not await world.sample_messages(nodes, GLANCE_NS):
-            if self._world.now_ns() >= end_ns:
-                return False
-        return True
-
-    async def crash_at_message(self, nodes: list[str], how: MomentStrike, seed: str) -> None:
-        """Crash a node at a message that was learned; the episode is repeated with that message.
-
-        If none was learned, the first node crashes at once.
-        """
-        role = shlex.split(self._done["steps"].pop())[1]
-        chosen = self._messages.choose(Stream("message", int(seed)))
-        if chosen is None:
-            self._done["steps"].append(shlex.join([how, nodes[0]]))
-            await self._faults.stop(nodes[:1], how)
-            return
-        point, number = chosen
-        side = "after" if point.after else "before"
-        step = [side, point.receiver, " ".join(point.words), str(number)]
-        self._done["steps"].append(shlex.join(["crash-at-send", role, how, *step]))
-        await self.crash_at_send(nodes, how, *step)
-
-    async def crash_at_other_messages(self, _nodes: list[str], how: str, seed: str) -> None:
-        """Replace this step with a restart and a crash for each kind that has had no turn."""
-        role = shlex.split(self._done["steps"].pop())[1]
-        for turn in range(min(OTHER_MESSAGES_MAX, self._messages.untried())):
-            crash = f"crash-at-message {role} {how} {int(seed) + turn}"
-            steps = [f"restore {role}", "await-writes 1", f"await-messages {role}", crash]
-            self._coming.extendleft(reversed(steps))
-
-    async def crash_at_send(self, nodes: list[str], how: MomentStrike, *step: str) -> None:
-        """Wait until one of the nodes sends such a message, and crash it there."""
-        side, receiver, words, number = step
-        point = MessagePoint(receiver, tuple(words.split()), after=side == "after")
-        moment = Moment("send", how, int(number), message=point)
-        node = await cast("MessageCrashes", self._world).strike_at(nodes, moment, self._work_ns)
-        if not node:
-            self._saw(f"no node came to the {point.describe()}", "messages awaited in vain")
-            return
-        self._faults.note([node], "down")
-        self._done["struck"][node] = point.describe()
-        crash = f"{node} crashed just {side} the {point.describe()}"
-        self._done.setdefault(AT_MESSAGES, []).append([self._world.now_ns(), crash])
-        self._saw(crash, "crashes at messages")
 
     # -- waits -------------------------------------------------------------------------------------
 
@@ -392,10 +306,10 @@ class _Runner:
             limit_ns = min(limit_ns, self._work_ns)
             self._clients.count_from(self._world.now_ns())
         struck = await self._crashes.await_crash(limit_ns, self._recovered(recovering))
-        self._done["struck"] |= struck
+        self._course.done["struck"] |= struck
         for node, step in struck.items():
-            self._saw(f"{node} crashed at the {step}", "crash points")
-        self._done["counts"]["crashes in recovery"] += len(struck.keys() & recovering)
+            self._course.saw(f"{node} crashed at the {step}", "crash points")
+        self._course.done["counts"]["crashes in recovery"] += len(struck.keys() & recovering)
 
     def _recovered(self, nodes: list[str]) -> Callable[[], bool]:
         """Return a test for whether one of `nodes` has been serving clients for a moment."""
@@ -421,7 +335,7 @@ class _Runner:
             await self._await_reaction([*before])
             for node in met():
                 what = "goes on" if self._world.running(node) else "has ended"
-                self._saw(f"{node} {what} after an error of its disk", "disk errors")
+                self._course.saw(f"{node} {what} after an error of its disk", "disk errors")
 
     async def _await_reaction(self, nodes: list[str]) -> None:
         """Wait a moment for `nodes` to end, or for further acknowledged writes."""
@@ -442,7 +356,7 @@ class _Runner:
         self._lost_ns, before = self._world.now_ns(), self._faults.newest_leader
         election = wait_until(self._world, self._faults.leader, self._patience.limit_ns)
         if await outage(self._world, election):
-            self._saw(f"{await self._faults.leader() or 'another node'} leads")
+            self._course.saw(f"{await self._faults.leader() or 'another node'} leads")
             if isinstance(self._world, Programs) and self._faults.newest_leader == before:
                 self._lost_ns = -1  # perhaps there was no failover
         else:
@@ -463,7 +377,7 @@ class _Runner:
         first = wait_until(world, lambda: clients.writes, self._patience.limit_ns)
         if not await outage(world, first):
             self._patience.in_vain()
-            self._saw("no write was acknowledged")
+            self._course.saw("no write was acknowledged")
             return False
         if self._faults.deposed not in self._faults.out:
             self._faults.deposed = ""
@@ -472,7 +386,7 @@ class _Runner:
         least, run = int(count), signals_of(world)
         await wait_until(world, lambda: clients.writes >= least or run.has_failed, self._work_ns)
         behind = f" without {','.join(self._faults.out)}" if self._faults.out else ""
-        self._saw(
+        self._course.saw(
             f"{clients.writes} writes acknowledged{behind}", behind and "writes without a node"
         )
         return True
@@ -481,7 +395,7 @@ class _Runner:
         self._clients.count_from(self._world.now_ns())
         limit_ns = min(self._work_ns, self._patience.limit_ns)
         await wait_until(self._world, lambda: self._clients.reads >= int(count), limit_ns)
-        self._saw(f"{self._clients.reads} reads answered")
+        self._course.saw(f"{self._clients.reads} reads answered")
 
     async def await_calm(self) -> None:
         """Undo all faults, and wait until clients succeed again at every node."""
@@ -492,10 +406,10 @@ class _Runner:
         await faults.follow_members()
         whole = [node for node in faults.members if node not in faults.damaged]
         if isinstance(self._world, Programs):
-            self._done["not_ready"] = dict(
+            self._course.done["not_ready"] = dict(
                 await outage(self._world, until_ready(self._world, whole))
             )
-            if self._done["not_ready"]:
+            if self._course.done["not_ready"]:
                 return
         calm_ns = self._world.now_ns()
         serving = whole if self._serve_everywhere else []
@@ -524,7 +438,7 @@ class _Runner:
             return self._clients.writes > 0 and self._clients.served_at.keys() >= {*nodes}
 
         if not is_served() and not signals.has_failed:
-            self._saw("clients were not served, with no fault in force", "waits in vain")
+            self._course.saw("clients were not served, with no fault in force", "waits in vain")
             # Calls that hang have not failed yet.
             await wait_until(world, lambda: is_served() or lasting(), gap_ns)
         if not lasting() or broken_at(world.trace()):  # a broken node may own the data
@@ -539,7 +453,7 @@ class _Runner:
 
         await wait_until(world, lambda: confirmed() or not lasting(), gap_ns)
         if refused := confirmed():
-            self._done["refused"] = [[*what, error] for what, error in refused.items()]
+            self._course.done["refused"] = [[*what, error] for what, error in refused.items()]
 
     async def _let_catch_up(self, served: Callable[[], bool], limit_ns: int) -> None:
         """Wait until all nodes have `served`. If that takes long, writes are mostly held: clients

@@ -32,6 +32,7 @@ from harness.records.night_evidence import Sample, SeenCause
 from harness.records.night_sightings import SCENARIO_KEYS, shrunk_for
 from harness.scenario import (
     EPISODE_RULES,
+    EVERYDAY_RULES,
     FIRST_RULES,
     WORKLOAD_RULES,
     Known,
@@ -87,9 +88,10 @@ def with_its_faults(stored: Scenario, rules: int) -> Scenario:
 
     Other faults might miss its cause, which would then pass for fixed.
     """
-    if not FIRST_RULES <= rules < EPISODE_RULES:
+    if not FIRST_RULES <= rules < EVERYDAY_RULES:
         return stored
-    return replace(stored, options={WORKLOAD_RULES: EPISODE_RULES - 1, **stored.options})
+    same_faults = max(rules, EPISODE_RULES - 1)
+    return replace(stored, options={WORKLOAD_RULES: same_faults, **stored.options})
 
 
 class Reproducers(msgspec.Struct, frozen=True, kw_only=True):

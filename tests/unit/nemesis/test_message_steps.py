@@ -7,7 +7,7 @@ import pytest
 from cluster.worlds.message_points import MessageKind, MessagePoint, MessageWatch, words_of
 from cluster.worlds.tape import Stream
 from harness.errors import UserMistake
-from nemesis.episodes.message_steps import LearnedMessages, is_enough, kinds_in
+from nemesis.episodes.message_kinds import LearnedMessages, is_enough, kinds_in
 from nemesis.episodes.steps import check_steps
 
 

@@ -1,0 +1,37 @@
+"""The course of the episode that is under way: the steps to come, and what has happened."""
+
+import shlex
+from collections import Counter, deque
+from collections.abc import Sequence
+from typing import Any
+
+from cluster.worlds.world import World
+from harness.generator import SECOND_NS
+
+
+class Course:
+    """Shared by all parts of a runner."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self.coming: deque[str] = deque()
+        self.done: dict[str, Any] = {}
+        """The fields that the completion of the episode adds."""
+
+    def begin(self, steps: Sequence[str]) -> None:
+        """Forget the last episode."""
+        self.coming = deque(steps)
+        self.done = {"steps": [], "seen": [], "counts": Counter(), "struck": {}}
+
+    def saw(self, words: str, counted: str = "") -> None:
+        """Note what has happened, and count it under the name `counted`."""
+        self.done["seen"].append(f"{self._world.now_ns() / SECOND_NS:.2f} s: {words}")
+        self.done["counts"].update(filter(None, [counted]))
+
+    def take_back(self) -> str:
+        """Take the present step off the record, which gets an exact one; return its role."""
+        return shlex.split(self.done["steps"].pop())[1]
+
+    def record(self, *words: str) -> None:
+        """Add a step with which the episode is repeated."""
+        self.done["steps"].append(shlex.join(words))
