@@ -61,6 +61,7 @@ class Verb(msgspec.Struct, frozen=True):
 VERBS: Final = {
     "kill": Verb(("ROLE",), "kill"),
     "power": Verb(("ROLE",), "power"),
+    "kill-process": Verb(("ROLE", "NUMBER"), "process-kills"),
     "stop": Verb(("ROLE",), "clean-stop"),
     "pause": Verb(("ROLE",), "pause"),
     "cut": Verb(("ROLE", "SHAPE"), "cut", optional=1),
@@ -76,6 +77,7 @@ VERBS: Final = {
     "hold-message": Verb(("ROLE",), "moments"),
     "hold-writes": Verb((), "hold-writes"),
     "release": Verb(),
+    "burst": Verb(("NUMBER",), "hold-writes"),
     "resume": Verb(("ROLE",)),
     "restore": Verb(("ROLE",)),
     "lead": Verb(("ROLE",)),
@@ -101,6 +103,7 @@ VERBS: Final = {
     "await-writes": Verb(("NUMBER",)),
     "await-reads": Verb(("NUMBER",)),
     "await-calm": Verb(),
+    "await-work": Verb((), "hold-writes"),
     "sleep": Verb(("NUMBER",)),
 }
 
