@@ -216,8 +216,11 @@ class Summary(RunResult, upgrades=SUMMARY_UPGRADES):
     """The first sentences of `never`: those that more time would mend."""
     thin: dict[str, Any] = {}
     """Of a valid search that ended before each of its kinds of fault had struck: the ``missing``
-    kinds, and a ``budget`` that should do.
+    kinds, and a ``budget`` that should do. It may also have the ``untried`` everyday faults, and
+    say what took the ``time``.
     """
+    everyday: dict[str, dict[str, str]] = {}
+    """Service -> everyday fault -> ``tried``, ``in part``, ``not yet`` or ``nothing to strike``."""
     confirmed: bool = False
     """Of a simulated failure: whether it was run again, and was the same."""
     error: str = ""

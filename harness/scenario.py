@@ -150,10 +150,16 @@ class Drawn(
     """The kind of run. Its faults were not asked for, so they need not all strike."""
     episodes: tuple[str, ...] = ()
     """The kinds of its first episodes; further ones are random."""
+    entries: tuple[str, ...] = ()
+    """In place of these: its everyday faults, see `nemesis.episodes.everyday`."""
+    messages_tried: dict[str, tuple[str, ...]] = {}
+    """Entry -> the kinds of message at which earlier seeds have crashed its service."""
+    all_lead: bool = False
+    """Whether each node leads once before the closing crash."""
     writes_max: Count = 0
     """The most writes that a step of an episode waits for; 0: no limit."""
     budget_s: Seconds = 0.0
-    """What the search had left: an episode that lasts longer skips its further faults. 0: none."""
+    """An episode that lasts beyond this time skips its further faults; 0: none does."""
     burst: Annotated[int, msgspec.Meta(ge=1, le=CONCURRENCY_MAX)] = 1
     """How many operations begin at once."""
     waiting_rate: Annotated[float, msgspec.Meta(ge=0, le=RATE_HZ_MAX)] = 0.0
@@ -204,6 +210,12 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     def kind(self) -> str:
         """The kind of run or the profile that a search drew; ``""`` if none did."""
         return self.drawn.kind or str(self.options.get(PROFILE, ""))
+
+    @property
+    def rules(self) -> int:
+        """The `WORKLOAD_RULES` of a system's run, once its options were checked."""
+        rules: int = self.options.get(WORKLOAD_RULES, NEWEST_RULES)
+        return rules
 
     @property
     def simulated(self) -> bool:

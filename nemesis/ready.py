@@ -13,6 +13,7 @@ from cluster.node_names import is_majority
 from cluster.systems.system import System
 from cluster.trace import Stopped
 from cluster.worlds.run_signals import outage, signals_of
+from cluster.worlds.time_spent import ENDING, RECOVERIES
 from cluster.worlds.world import Programs, World
 from harness.checkers.exits import message_of
 from harness.checkers.run.availability import CATCH_UP
@@ -143,7 +144,10 @@ class ReadyNemesis:
         if operation.f == AWAIT_SERVICE:
             served = await outage(world, until(world, cast("ReadyChecks", world).serves))
             return operation.completed("info", {"serves": served})
+        spent = signals_of(world).spent
+        spent.turn_to(RECOVERIES, world.now_ns())
         behind = dict(await until_ready(world))
+        spent.turn_to(ENDING, world.now_ns())
         lost = behind.keys() - broken_at(world.trace())
         self._caught_up(is_majority(lost, world.nodes))
         return operation.completed("info", {"behind": behind})

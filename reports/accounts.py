@@ -45,6 +45,8 @@ def group_phrase(group: Mapping[str, Any]) -> str:
     """Say what became of a group of runs that were set aside."""
     cause = named_cause(group["cause"]).removesuffix(": unknown")
     what = group["what"].partition("\n")[0]
+    if group["why"] == "cut off" and what:
+        return f"cut off while work was overdue: {what}"
     return _WHY[group["why"]].format(outcome=group["outcome"], cause=cause, what=what)
 
 
@@ -52,8 +54,21 @@ def thin_phrase(thin: Mapping[str, Any]) -> str:
     """Return what a thin search lacks, and the budget that would do; ``""`` for any other."""
     if not thin:
         return ""
+    if untried := thin.get("untried"):
+        left = counted(len(untried), "everyday fault")
+        return f"thin: {left} still to try (--budget {thin['budget']} should do)"
     missing = " or ".join(_FAULTS.get(name, name) for name in thin["missing"])
     return f"thin: no {missing} yet (--budget {thin['budget']} should do)"
+
+
+def everyday_phrase(faults: Mapping[str, str]) -> str:
+    """Return ``kill, clean stop; not yet: long pause`` for the states of one service's faults."""
+    names = {
+        state: ", ".join(name for name in faults if faults[name] == state)
+        for state in ("tried", "in part", "not yet", "nothing to strike")
+    }
+    parts = (f"{state}: {listed}" for state, listed in names.items() if listed)
+    return "; ".join(parts).removeprefix("tried: ")
 
 
 def happened_phrase(happened: Mapping[str, int]) -> str:

@@ -413,6 +413,8 @@ def _as_promise(
 ) -> Workload:
     """Return `workload` with the load, the ending and the checkers of a `reprise.Promise`."""
     load = Load(definition)
+    if clients.signals and any(rule.is_eventual for rule in definition.rules):
+        clients.signals.backlogs.append(load.backlog)
     rules = PromiseChecker(definition, patience_ns(limits.recovery_ns, limits.settle_ns))
     checkers = (
         WithCircumstances(rules),
@@ -421,7 +423,7 @@ def _as_promise(
         LastWriteChecker(may_refuse=not issubclass(definition.kind, jobs.AtLeastOnce)),
     )
     linger_ns = 0 if definition.kind is jobs.AtLeastOnce else watch_ns(definition, limits)
-    final = Ending(load, threads, limits, linger_ns)
+    final = Ending(load, threads, limits, linger_ns, clients.signals)
     workload = replace(
         workload, generator=load.generator(), final_generator=final.generator(), checkers=checkers
     )

@@ -14,6 +14,7 @@ import msgspec
 
 from cluster.requests import BAD_REPLY
 from cluster.trace import Fault, Stopped
+from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.world import Mailbox, World
 from harness.checkers.run.rejoin import broken_at, damaged_nodes
 from harness.generator import SECOND_NS
@@ -72,6 +73,7 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     settle_ns: int = 0
     is_joint: bool = False
     rules: int = NEWEST_RULES
+    signals: RunSignals | None = None
 
     @property
     def read_back(self) -> bool:

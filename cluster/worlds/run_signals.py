@@ -1,13 +1,36 @@
 """`RunSignals`: what faults and checkers tell the generators of a run while it goes on."""
 
 from collections.abc import Awaitable
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
 import msgspec
 
+from cluster.worlds.time_spent import RECOVERIES, TimeSpent
 from cluster.worlds.world import World
 
 Result = TypeVar("Result")
+
+
+class Backlog(Protocol):
+    """The work that a system has acknowledged, and does in the background."""
+
+    answers: int
+    changes: int
+    """How many reads have looked for the awaited work, and how many of them saw progress."""
+    only_reads: bool
+    """Whether clients hand in no further work until the wait ends."""
+
+    def begin_wait(self, now_ns: int) -> None:
+        """Let clients look for all work that was acknowledged until now."""
+
+    def is_done(self) -> bool:
+        """Return whether they have seen it."""
+
+    def end_wait(self) -> None:
+        """Go back to the usual load."""
+
+    def overdue(self, least_ns: int) -> str:
+        """Say which work was last seen undone `least_ns` or more after its acknowledgement."""
 
 
 class RunSignals(msgspec.Struct):
@@ -18,11 +41,22 @@ class RunSignals(msgspec.Struct):
     """Whether the nemesis waits for a failover or a start, and how many such waits have begun."""
     has_failed: bool = False
     """Whether the history so far is invalid, so that further faults would only cost time."""
+    is_stuck: bool = False
+    """Whether the system does not work with all faults undone. A further one might cure it."""
+    gap_ns: int = 0
+    """The time between operations while a step hurries the clients; otherwise 0."""
+    backlogs: list[Backlog] = []
+    standstill_ns: int = 0
+    """How long these may stand still before the run is stuck."""
+    spent: TimeSpent = msgspec.field(default_factory=TimeSpent)
     recovery_ns: int = 0
     """How long clients may be refused after an episode has undone its faults; 0: for any time."""
     has_jobs: bool = False
     """Whether the workload ``jobs`` runs, whose effects must go on within that time too."""
+    is_drawn: bool = False
+    """Whether a search has drawn the faults, so that they need not all strike."""
     lasting_exits: tuple[str, ...] = ()
+    messages_tried: dict[str, tuple[str, ...]] = {}
     """See `harness.scenario.Drawn`."""
     rules: int = 0
     """See `harness.scenario.WORKLOAD_RULES`."""
@@ -33,12 +67,13 @@ def signals_of(world: World) -> RunSignals:
     return getattr(world, "signals", RunSignals())
 
 
-async def outage(world: World, wait: Awaitable[Result]) -> Result:
+async def outage(world: World, wait: Awaitable[Result], activity: str = RECOVERIES) -> Result:
     """Carry out a wait during which clients can achieve little; their load may be thin."""
     signals = signals_of(world)
     signals.is_waiting = True
     signals.waits += 1
     try:
-        return await wait
+        with signals.spent.on(activity, world.now_ns):
+            return await wait
     finally:
         signals.is_waiting = False

@@ -33,7 +33,13 @@ from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
 from harness.store import open_run
 from harness.verdict import STIMULI
-from reports.accounts import group_phrase, happened_phrase, runs_phrase, thin_phrase
+from reports.accounts import (
+    everyday_phrase,
+    group_phrase,
+    happened_phrase,
+    runs_phrase,
+    thin_phrase,
+)
 from reports.guarantees import faults_phrase, guarantee_table, guarantees
 from reports.services import limit_phrases, services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
@@ -182,10 +188,21 @@ def _went_through(summary: Summary) -> list[str]:
     others = [words for words in never if words not in summary.never_yet]
     return [
         *_wrapped("  faults:    ", faults_phrase([summary])),
+        *_everyday_lines(summary),
+        *_wrapped("  time:      ", summary.thin.get("time", "")),
         *_wrapped("  rests on:  ", happened_phrase(summary.happened)),
         *(line for words in summary.never_yet for line in _wrapped("  never yet: ", words)),
         *(line for words in others for line in _wrapped("  never:     ", words)),
     ]
+
+
+def _everyday_lines(summary: Summary) -> list[str]:
+    lines: list[str] = []
+    width = max(map(len, summary.everyday), default=0)
+    for service, faults in summary.everyday.items():
+        label = "" if lines else "tried:"
+        lines += _wrapped(f"  {label:<11}{service:<{width}}  ", everyday_phrase(faults))
+    return lines
 
 
 def account_lines(summary: Summary) -> list[str]:

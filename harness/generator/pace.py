@@ -4,6 +4,8 @@ All durations and times are nanoseconds of the run. Rates are for the whole run,
 Names and semantics are Jepsen's, whose durations are seconds.
 """
 
+from collections.abc import Callable
+
 import msgspec
 
 from harness.generator.base import (
@@ -33,6 +35,7 @@ class _Stagger(Wrapper, frozen=True, gc=False):
     next_ns: int | None = None
     burst: int = 1
     begun: int = 0
+    hurry_ns: Callable[[], int] | None = None
 
     def operation(self, context: Context) -> Answer:
         answer = self.inner.operation(context)
@@ -44,7 +47,9 @@ class _Stagger(Wrapper, frozen=True, gc=False):
             item = retimed(item, next_ns)
         begun = (self.begun + 1) % self.burst
         following_ns = item.time_ns + (0 if begun else context.random.below(self.double_ns))
-        return item, _Stagger(self.double_ns, left, following_ns, self.burst, begun)
+        if self.hurry_ns and (gap_ns := self.hurry_ns()):
+            following_ns = min(following_ns, item.time_ns + gap_ns)
+        return item, _Stagger(self.double_ns, left, following_ns, self.burst, begun, self.hurry_ns)
 
 
 class _Delay(Wrapper, frozen=True, gc=False):
@@ -97,11 +102,20 @@ class _Aside(Deaf, frozen=True, gc=False):
         return item, NOTHING
 
 
-def stagger(interval_ns: int, inner: Generatorish, *, burst: int = 1) -> Generator:
+def stagger(
+    interval_ns: int,
+    inner: Generatorish,
+    *,
+    burst: int = 1,
+    hurry_ns: Callable[[], int] | None = None,
+) -> Generator:
     """Put about `interval_ns` between the items of `inner`: a uniform time of 0 to 2 *
     `interval_ns`. With a `burst` so many begin at once, and the pause after them is as much longer.
+    While `hurry_ns` returns a time, no pause is longer than that.
     """
-    return _Stagger(max(1, 2 * interval_ns * burst), generator(inner), burst=burst)
+    return _Stagger(
+        max(1, 2 * interval_ns * burst), generator(inner), burst=burst, hurry_ns=hurry_ns
+    )
 
 
 def delay(interval_ns: int, inner: Generatorish) -> Generator:

@@ -14,7 +14,8 @@ from harness.checkers.checker import Run
 from harness.checkers.linearizable.compiled import only_if_quick
 from harness.generator import SECOND_NS
 from harness.history.journal import Journal
-from harness.runner.test import Test
+from harness.runner.test import AFTER_FAULTS_NS, Test
+from harness.scenario import EVERYDAY_RULES
 from harness.verdict import fails_so_far, safety_checkers
 
 INTERVAL_NS: Final = SECOND_NS // 2
@@ -22,6 +23,8 @@ PAUSE_IN_CHECKS: Final = 20
 """Clients stand still during a check, so the next one waits for so many times its duration."""
 GROWTH: Final = 0.25
 """Each check reads the whole history, so it also waits until the run is so much older."""
+GROWN_MAX_NS: Final = 2 * SECOND_NS
+"""But no longer than this where the processor time of a check is known."""
 EVENTS_MAX: Final = 20_000
 """A longer history is only checked at its end."""
 
@@ -55,5 +58,17 @@ async def watch_for_failure(
         if signals.has_failed:
             journal.note(world.now_ns(), "the history is invalid, so no further fault begins")
             return
-        pause_ns = max(PAUSE_IN_CHECKS * (cpu_ns() - began_ns), round(GROWTH * world.now_ns()))
-        await world.sleep(max(INTERVAL_NS, pause_ns))
+        took_ns, grown_ns = cpu_ns() - began_ns, round(GROWTH * world.now_ns())
+        if took_ns:
+            grown_ns = min(grown_ns, GROWN_MAX_NS)
+        await _pause(world, signals, max(INTERVAL_NS, PAUSE_IN_CHECKS * took_ns, grown_ns))
+
+
+async def _pause(world: World, signals: RunSignals, pause_ns: int) -> None:
+    """Sleep, but wake up when the run gets stuck: its ending need not wait for the same again."""
+    if signals.is_stuck or signals.rules < EVERYDAY_RULES:
+        await world.sleep(pause_ns)
+        return
+    end_ns = world.now_ns() + pause_ns
+    while world.now_ns() < end_ns and not signals.is_stuck:
+        await world.sleep(AFTER_FAULTS_NS // 2)

@@ -14,14 +14,15 @@ DENSE_NS: Final = SECOND_NS // 5
 
 
 class UntilFailed(Wrapper, frozen=True):
-    """Ends `inner` once the run has failed."""
+    """Ends `inner` once the run has failed, or is stuck."""
 
     signals: RunSignals
     inner: Generator
 
     def operation(self, context: Context) -> Answer:
         """See `Generator`."""
-        answer = None if self.signals.has_failed else self.inner.operation(context)
+        is_over = self.signals.has_failed or self.signals.is_stuck
+        answer = None if is_over else self.inner.operation(context)
         if answer is None or answer is PENDING:
             return answer
         return answer[0], UntilFailed(self.signals, answer[1])

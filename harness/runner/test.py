@@ -124,7 +124,10 @@ def arrange(
     def until_failed(inner: Generator) -> Generator:
         return UntilFailed(signals, inner) if signals else inner
 
-    paced = stagger(round(SECOND_NS / rate_hz), workload.generator, burst=workload.burst)
+    hurry_ns = (lambda: signals.gap_ns) if signals else None
+    paced = stagger(
+        round(SECOND_NS / rate_hz), workload.generator, burst=workload.burst, hurry_ns=hurry_ns
+    )
     load = clients(any_of(paced, workload.readers))
     if signals and waiting_hz:
         load = ThinInWaits(signals, round(SECOND_NS / waiting_hz), load)

@@ -431,6 +431,8 @@ def draw_program_episode(opening: str, scope: Scope, random: RandomSource) -> St
         steps = [*getattr(_ProgramAuthor(scope, random), opening)(), "await-calm"]
     else:
         steps = Author(scope, random).episode(opening)
+    if scope.awaits_work:
+        steps = ["await-work" if step == "await-calm" else step for step in steps]
     return [_with_writes_max(step, scope.writes_max) for step in steps]
 
 
@@ -443,6 +445,20 @@ def program_episodes(scope: Scope) -> Package:
     """One episode after the other."""
     first = [name for name in scope.first if name in possible_openings(scope)]
     return episodes(scope, program_openings(scope), draw_program_episode, first)
+
+
+def before_closing(scope: Scope, *, all_lead: bool) -> Generatorish:
+    """Return the episode that looks for damage before the closing crash can cure it. What is wrong
+    with a node shows when it leads.
+    """
+    steps = ["await-work"]
+    if all_lead and scope.fails_over and scope.tells_leader and "cut" in scope.verbs:
+        turns = [(f"lead {node}", "await-reads 6", "await-work") for node in scope.nodes]
+        steps = [step for turn in turns for step in turn]
+    elif scope.awaits_work:  # the episode before has ended like this
+        return None
+    value = {"steps": steps, "order": [*scope.nodes], "end_ns": scope.end_ns}
+    return {"f": EPISODE, "value": value}
 
 
 def last_episode(scope: Scope) -> Generatorish:

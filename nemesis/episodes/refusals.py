@@ -19,8 +19,8 @@ _READS: Final = ("read", "txn", "dequeue")
 
 
 class Refused(NamedTuple):
-    """What is refused: all at one ``node``, the writes of one ``key``, all ``writes``, or the
-    effects of all ``jobs``.
+    """What is refused: all at one ``node``, the writes of one ``key``, all ``writes``, one
+    ``operation`` such as ``counter/add``, or the effects of all ``jobs``.
     """
 
     kind: str
@@ -45,7 +45,8 @@ def _counts_as(event: Operation) -> str:
 class Refusals:
     """Follows the operations that began since `count_from`."""
 
-    def __init__(self, *, has_jobs: bool = False) -> None:
+    def __init__(self, *, has_jobs: bool = False, by_operation: bool = False) -> None:
+        self._by_operation = by_operation
         self._has_jobs = has_jobs
         self._since_ns = 0
         self._invoked_ns: dict[int, int] = {}
@@ -78,6 +79,10 @@ class Refusals:
             asked.append(Refused("writes"))
             if event.type == "ok":
                 self._writing.add(event.node)
+        # The only kind of write of a workload that runs alone is among the writes already.
+        is_one_of_several = Refused("writes") in asked and workload_of(event.f)
+        if self._by_operation and (is_one_of_several or f == "dequeue"):
+            asked.append(Refused("operation", event.f))
         if f == "write" and event.node in self._writing:  # a follower refuses every key
             asked.append(Refused("key", str(event.value[0])))
         if event.type == "ok":
@@ -104,11 +109,15 @@ class Refusals:
                 error = f"job {min(self._jobs)} is acknowledged, and has had no effect"
                 self._last_failure[_JOBS] = replace(event, error=error)
 
+    def all_operations_work(self) -> bool:
+        """Return whether each operation that once succeeded has done so again."""
+        return all(one.kind != "operation" for one in self._ever_granted - self._granted)
+
     def lasting(self, nodes: Collection[str], tried_since_ns: int) -> dict[Refused, str]:
         """Return what once worked and now only fails, with its last error. Only these `nodes`
         must serve. What no client tries any more cannot be judged.
         """
-        return {
+        found = {
             refused: failure.error
             for refused, failure in self._last_failure.items()
             if refused in self._ever_granted
@@ -116,3 +125,6 @@ class Refusals:
             and failure.time_ns >= tried_since_ns
             and (refused.kind != "node" or refused.name in nodes)
         }
+        if Refused("writes") in found:  # one cause, and not one more for each workload
+            return {one: error for one, error in found.items() if one.kind != "operation"}
+        return found

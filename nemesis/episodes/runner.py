@@ -12,6 +12,7 @@ import msgspec
 
 from cluster.node_names import service_of
 from cluster.requests import Request
+from cluster.worlds import time_spent
 from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
@@ -23,9 +24,11 @@ from cluster.worlds.world import (
     Programs,
     World,
 )
+from harness.checkers.run.episode_facts import ENTRY, OVERDUE
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
+from harness.scenario import EVERYDAY_RULES
 from nemesis.episodes.course import Course
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
@@ -34,6 +37,7 @@ from nemesis.episodes.message_steps import MessageSteps
 from nemesis.episodes.refusals import Refusals, Refused
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
 from nemesis.episodes.waits import Clients, Patience, wait_until
+from nemesis.episodes.work_steps import WorkSteps
 from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.package import ListedNemesis
 from nemesis.partition import between, star
@@ -50,6 +54,7 @@ REACTION_NS: Final = 300 * MS_NS
 also how long its recovery may go on after it has begun to serve.
 """
 LEAD_TRIES: Final = 2
+LONG_OUTAGE_NS: Final = 2 * SECOND_NS
 
 MakeCrashes = Callable[[Faults, Callable[[str, str], None]], Crashes]
 """Gets the faults of a runner, and its function that notes and counts what happened."""
@@ -59,6 +64,7 @@ class _Steps(Arguments, kw_only=True):
     steps: list[str]
     order: list[str] = msgspec.field(default_factory=list)
     end_ns: int = 0
+    entry: str = ""
 
 
 def _program_crashes(faults: Faults, _saw: Callable[[str, str], None]) -> Crashes:
@@ -82,8 +88,10 @@ class EpisodeNemesis(ListedNemesis):
     async def setup(self, world: World) -> None:
         """See `Nemesis`."""
         await super().setup(world)
-        if signals_of(world).recovery_ns:
-            self._refusals = Refusals(has_jobs=signals_of(world).has_jobs)
+        signals = signals_of(world)
+        if signals.recovery_ns:
+            by_operation = signals.rules >= EVERYDAY_RULES
+            self._refusals = Refusals(has_jobs=signals.has_jobs, by_operation=by_operation)
 
     def _see(self, event: Operation) -> None:
         self._clients.see(event)
@@ -134,6 +142,9 @@ class _Runner:
         self._crash_wait_ns = 0
         self._maintaining = 0
         self._messages = MessageSteps(self._faults, self._course, self._work_ns)
+        self._work = WorkSteps(world, clients, self._course)
+        self._signals = signals_of(world)
+        self._end_ns = 0
 
     async def run(self, value: dict[str, Any]) -> dict[str, Any]:
         """Carry out one episode and return what happened."""
@@ -142,20 +153,24 @@ class _Runner:
         if self._is_stuck():  # further episodes would only hide why, or cure it
             return {"nodes": []}
         self._course.begin(value["steps"])
+        self._end_ns = value.get("end_ns", 0)
+        self._messages.skip(self._signals.messages_tried.get(value.get(ENTRY, ""), ()))
         done = self._course.done
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
         while self._course.coming:
             text = self._course.coming.popleft()
-            is_late = 0 < value.get("end_ns", 0) < self._world.now_ns()
-            if (is_late or signals_of(self._world).has_failed) and self._course.coming:
+            if self._makes_no_more_faults() and self._course.coming:
+                self._note_cut()
                 continue
             done["steps"].append(text)
             await self._step(*shlex.split(text))
             if self._is_stuck():
                 break
         await self.undo()
+        if self._is_stuck() and (self._signals.is_drawn or done.get("is_overdue")):
+            self._signals.is_stuck = True
         done["counts"]["files replaced"], self._crashes.replaced = self._crashes.replaced, 0
         return {**done, "counts": dict(+done["counts"]), "nodes": [*faults.hit]}
 
@@ -165,7 +180,14 @@ class _Runner:
         await self._faults.undo()
 
     def _is_stuck(self) -> bool:
-        return bool(self._course.done.get("not_ready") or self._course.done.get("refused"))
+        return any(map(self._course.done.get, ("not_ready", "refused", "is_overdue")))
+
+    def _makes_no_more_faults(self) -> bool:
+        return 0 < self._end_ns < self._world.now_ns() or self._signals.has_failed
+
+    def _note_cut(self) -> None:
+        if self._signals.rules >= EVERYDAY_RULES:
+            self._course.done["is_cut_short"] = True
 
     async def _step(self, verb: str, *words: str) -> None:
         arguments: list[Any] = [*words]
@@ -177,10 +199,27 @@ class _Runner:
         await self._method(verb)(*arguments)
 
     def _method(self, verb: str) -> Any:
-        name, parts = verb.replace("-", "_"), (self, self._messages, self._crashes, self._faults)
+        name = verb.replace("-", "_")
+        parts = (self, self._messages, self._work, self._crashes, self._faults)
         return next(getattr(part, name) for part in parts if hasattr(part, name))
 
     # -- faults ------------------------------------------------------------------------------------
+
+    async def kill_process(self, nodes: list[str], seed: str) -> None:
+        """Kill one process beside the main one. A child may live for a single job only."""
+
+        async def has_killed() -> bool:
+            for node in nodes:
+                if name := await cast("Programs", self._world).kill_process(node, int(seed)):
+                    self._faults.note([node])
+                    self._course.saw(f"the process {name} of {node} was killed")
+                    return True
+            return False
+
+        if await wait_until(self._world, has_killed, REACTION_NS):
+            await self._world.sleep(REACTION_NS)
+        else:
+            self._course.saw("no node has a second process")
 
     async def heal_disk(self, nodes: list[str]) -> None:
         """Let the nodes go on with good disks, if they do; restoring them still restarts them."""
@@ -397,7 +436,14 @@ class _Runner:
         await wait_until(self._world, lambda: self._clients.reads >= int(count), limit_ns)
         self._course.saw(f"{self._clients.reads} reads answered")
 
-    async def await_calm(self) -> None:
+    async def await_work(self) -> None:
+        """As `await_calm`; also, each workload must work again, and earlier jobs must be done."""
+        await self.await_calm(of_all_workloads=True)
+        if not self._is_stuck() and not await self._work.earlier_work_is_done():
+            self._course.saw("earlier work is not done, so no further fault begins", OVERDUE)
+            self._course.done["is_overdue"] = True
+
+    async def await_calm(self, *, of_all_workloads: bool = False) -> None:
         """Undo all faults, and wait until clients succeed again at every node."""
         faults, clients = self._faults, self._clients
         await self._crashes.disarm()
@@ -422,14 +468,19 @@ class _Runner:
 
         await self._let_catch_up(all_serve, self._patience.limit_ns)
         if self._refusals is not None:
+            if of_all_workloads and not self._signals.has_failed:
+                await wait_until(self._world, self._refusals.all_operations_work, self._gap_ns())
             await self._outlast(self._refusals, serving, calm_ns)
         self._crashes.enter(faults.members)
 
+    def _gap_ns(self) -> int:
+        """Return how long held writes and calls that hang may keep clients from a new attempt."""
+        timeout_s: float = cast("Any", self._world).system.timeout_s
+        return self._work_ns + round(2 * timeout_s * SECOND_NS)
+
     async def _outlast(self, refusals: Refusals, nodes: list[str], calm_ns: int) -> None:
         """Wait until clients are refused no more; record what lasts for the recovery timeout."""
-        world, signals = self._world, signals_of(self._world)
-        # Held writes and calls that hang leave gaps between the attempts of clients.
-        gap_ns = self._work_ns + round(2 * cast("Any", world).system.timeout_s * SECOND_NS)
+        world, signals, gap_ns = self._world, self._signals, self._gap_ns()
 
         def lasting() -> dict[Refused, str]:
             return {} if signals.has_failed else refusals.lasting(nodes, world.now_ns() - gap_ns)
@@ -471,4 +522,11 @@ class _Runner:
             open_ns = REACTION_NS
 
     async def sleep(self, time_ms: str) -> None:
-        await self._world.sleep(int(time_ms) * MS_NS)
+        """Wait. A long outage has a thin load, and ends when the run makes no more faults."""
+        world, time_ns = self._world, int(time_ms) * MS_NS
+        if time_ns < LONG_OUTAGE_NS or self._signals.rules < EVERYDAY_RULES:
+            await world.sleep(time_ns)
+            return
+        ends_early = wait_until(world, self._makes_no_more_faults, time_ns)
+        if await outage(world, ends_early, time_spent.LOAD):
+            self._note_cut()

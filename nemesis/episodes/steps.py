@@ -103,6 +103,7 @@ VERBS: Final = {
     "await-writes": Verb(("NUMBER",)),
     "await-reads": Verb(("NUMBER",)),
     "await-calm": Verb(),
+    "await-busy": Verb((), "hold-writes"),
     "await-work": Verb((), "hold-writes"),
     "sleep": Verb(("NUMBER",)),
 }

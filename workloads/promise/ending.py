@@ -14,6 +14,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.worlds.run_signals import RunSignals
+from cluster.worlds.time_spent import ENDING, LATE_EFFECTS
 from harness.generator import (
     SECOND_NS,
     Generator,
@@ -56,9 +58,17 @@ def watch_ns(definition: Definition, limits: ReadLimits) -> int:
 class Ending:
     """The final operations of one run, on one of `threads` for each node."""
 
-    def __init__(self, load: Load, threads: range, limits: ReadLimits, linger_ns: int) -> None:
+    def __init__(
+        self,
+        load: Load,
+        threads: range,
+        limits: ReadLimits,
+        linger_ns: int,
+        signals: RunSignals | None = None,
+    ) -> None:
         """`linger_ns` is `watch_ns`, or 0 if no late effect can break a rule."""
         self._load = load
+        self._signals = signals or RunSignals()
         self._definition = load.definition
         self._threads = threads
         self._limits = limits
@@ -76,6 +86,7 @@ class Ending:
     def is_settled(self, read: Operation) -> bool:
         """Return whether the answer to a final read stands, so that it is not polled again."""
         self._answers_ns.append(read.time_ns)
+        self._signals.spent.turn_to(ENDING, read.time_ns)
         if self._writes_seen != self._writes():
             self._writes_seen = self._writes()
             self._polling.restart()
@@ -123,6 +134,7 @@ class Ending:
     def _linger(self) -> Generatorish:
         if not (self._has_third_step() and self._linger_ns and self._load.had_faults):
             return None
+        self._signals.spent.turn_to(LATE_EFFECTS, self._answers_ns[-1])
         return sleep(max(0, self._linger_ns - (self._answers_ns[-1] - self._answers_ns[0])))
 
     def _reads_again(self) -> Generatorish:

@@ -21,6 +21,7 @@ from harness.history.promised import ARGS, RESULT, call_value, is_call
 from harness.history.values import frozen
 from harness.user_files import mistake_in_file, words_of
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from workloads.promise.backlog import PromiseBacklog
 from workloads.promise.calls import Call, CallLog, copied
 from workloads.promise.definition import Definition
 from workloads.promise.parts import Action, Earlier, Supplied, Unique, require_plain
@@ -42,6 +43,7 @@ class Load:
     def __init__(self, definition: Definition) -> None:
         self.definition = definition
         self.log = CallLog()
+        self.backlog = PromiseBacklog(definition, self.log, self._all_arguments)
         self.had_faults = False
         """Whether any fault came before the ending."""
         self._highest = 0
@@ -58,6 +60,10 @@ class Load:
         actions = [one for one in among or self.definition.actions.values() if one.weight]
 
         def make(random: RandomSource, number: int) -> NextOperation:
+            awaited = [*self.backlog.awaited.items()]
+            if awaited and (self.backlog.only_reads or random.below(2)):
+                (name, _), args = awaited[random.below(len(awaited))]
+                return NextOperation(name, call_value(args, reads=True))
             ready = [one for one in actions if self.can_draw(one)]
             bounds = [*accumulate(map(self._weight, ready))]
             action = ready[bisect_right(bounds[:-1], random.fraction() * bounds[-1])]
@@ -116,14 +122,19 @@ class Load:
             elif isinstance(source, Earlier) and frozen(value) not in self._supplied[source]:
                 # Shrinking has left that call out. To miss its data would be a false failure.
                 raise Unsuccessful("fail", f"not sent: no {source.action.name} had that value")
+        began_ns = caller.world.now_ns()
         try:
             result = await caller.ask(action.name, *copied(args), reads=action.reads)
         except Unsuccessful as outcome:
+            call = Call(action.name, tuple(args))
             if outcome.kind == "info":
-                self.note(Call(action.name, tuple(args)))
+                self.note(call)
+            self.backlog.see(call, began_ns, caller.world.now_ns())
             raise
         result = stored(result)
-        self.note(Call(action.name, tuple(args), restored(result), ok=True))
+        call = Call(action.name, tuple(args), restored(result), ok=True)
+        self.note(call)
+        self.backlog.see(call, began_ns, caller.world.now_ns())
         return {**operation.value, RESULT: result}
 
     def note(self, call: Call[Any]) -> None:

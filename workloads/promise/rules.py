@@ -109,7 +109,7 @@ class Polling:
         if self._began_ns is None:
             self._began_ns = self._changed_ns = time_ns
         asked = (process, call.name, frozen(call.args))
-        answer = _without_order(call.result)
+        answer = without_order(call.result)
         # To get on to a further key is progress too. After one rule is overdue, nothing is.
         if not self._is_overdue and (asked not in self._answers or self._answers[asked] != answer):
             self._changed_ns = time_ns
@@ -132,7 +132,7 @@ class Polling:
         return Wait.STILL_CHANGING if is_late else Wait.GOES_ON
 
 
-def _without_order(answer: Any) -> Any:
+def without_order(answer: Any) -> Any:
     """Return what counts as a change: the same rows in another order are no progress."""
     return sorted(map(repr, answer)) if isinstance(answer, list) else answer
 

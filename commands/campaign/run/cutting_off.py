@@ -7,7 +7,7 @@ listeners of `commands.campaign.run.stages` do.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from ctypes import c_bool
@@ -16,6 +16,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from cluster.worlds.time_spent import longest_words
 from commands.campaign.run.shared_plan import Planned
 from commands.campaign.run.stages import StageTimes, listening
 from harness.checkers.run.cut_off import Unfinished, Wait
@@ -83,23 +84,34 @@ def is_cut() -> bool:
     return may_be_cut() and time.time() >= cut_time_s()
 
 
-def cut_words(spent: str, *, is_first: bool) -> str:
-    """Say that a run was cut off, and what it has `spent` its time on."""
+def cut_words(spent: str, *, is_first: bool, longest: str = "") -> str:
+    """Say that a run was cut off, and what it has `spent` its time on, and on what `longest`."""
     spent = f" ({spent})" if spent else ""
     if not is_first:
         return f"the search ended before this run had a result{spent}"
-    return (
-        f"the time was up before the first run had a result{spent}; "
-        "give more (--budget), or make the runs shorter (--time-limit)"
-    )
+    words = f"the time was up before the first run had a result{spent}; give more (--budget)"
+    return f"{words}. {longest}" if longest else words
 
 
-def for_safety(plan: AnyPlan, wait: Wait | None = None) -> AnyPlan:
+def for_safety(
+    plan: AnyPlan,
+    wait: Wait | None = None,
+    *,
+    overdue: str = "",
+    spent: Mapping[str, float] | None = None,
+) -> AnyPlan:
     """Return `plan` for a run that was cut off during `wait`: it cannot pass, and keeps only the
-    checkers that need no end of the run.
+    checkers that need no end of the run. It may know better than its stages how it has `spent`
+    its time, and which work is `overdue`.
     """
     cut, now_s = _cuts[-1], time.time()
-    words = cut_words(cut.times.words(now_s), is_first=cut.is_first and now_s >= cut.end_s)
+    words = cut_words(
+        cut.times.words(now_s),
+        is_first=cut.is_first and now_s >= cut.end_s,
+        longest=longest_words(spent or cut.times.seconds(now_s)),
+    )
     kept = safety_checkers(plan.test.checkers)
-    test = msgspec.structs.replace(plan.test, checkers=(Unfinished(words, wait), *kept), stimuli={})
+    test = msgspec.structs.replace(
+        plan.test, checkers=(Unfinished(words, wait, overdue), *kept), stimuli={}
+    )
     return msgspec.structs.replace(plan, test=test)

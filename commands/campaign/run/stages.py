@@ -12,8 +12,10 @@ from typing import Final
 
 import msgspec
 
-START: Final = "the start of the nodes"
-LOAD: Final = "load and faults"
+from cluster.worlds import time_spent
+
+START: Final = time_spent.FIRST_START
+LOAD: Final = time_spent.LOAD
 RECOVERY: Final = "recovery and last reads"
 LAST_EPISODES: Final = f"the last episodes, {RECOVERY}"
 """In place of `RECOVERY` where episodes go on beyond the time limit."""
@@ -72,16 +74,17 @@ class StageTimes:
 
     def add(self, stage: Stage) -> None:
         """Note that the stage before has lasted until `stage`."""
-        self._seconds, self._last = self._until(stage.at_s), stage
+        self._seconds, self._last = self.seconds(stage.at_s), stage
 
     def words(self, now_s: float) -> str:
         """Return the seconds of the stages, and how far the last had come; ``""`` without any."""
         if self._last is None:
             return ""
-        parts = [f"{seconds:.0f} s for {name}" for name, seconds in self._until(now_s).items()]
+        parts = [f"{seconds:.0f} s for {name}" for name, seconds in self.seconds(now_s).items()]
         return f"{', '.join(parts)}; it was at: {self._last.note}"
 
-    def _until(self, now_s: float) -> dict[str, float]:
+    def seconds(self, now_s: float) -> dict[str, float]:
+        """Return how long each stage has lasted until `now_s`."""
         if self._last is None:
             return {}
         name = self._last.name

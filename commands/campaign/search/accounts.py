@@ -93,7 +93,7 @@ def _by_cause(records: Iterable[RunRecord]) -> list[Group]:
 
 def group_of(record: RunRecord) -> tuple[str, ...]:
     """Return what runs besides the seeds must share to be one group."""
-    what = record.what if record.state == TRIAL else ""
+    what = record.what if record.state in (TRIAL, CUT_OFF) else ""
     return record.state, outcome_of(record), what, *record.causes
 
 

@@ -72,7 +72,10 @@ def besides_load_s(ran: Scenario, facts: Mapping[str, Any], took_s: float) -> fl
     The load lasts until the time limit, or until the last episode begins if that is later. A run
     that must end sooner has fewer episodes, but still a last one.
     """
-    return took_s - max(ran.time_limit_s, float(facts.get(LAST_EPISODE, 0)) / SECOND_NS)
+    last_s = float(facts.get(LAST_EPISODE, 0)) / SECOND_NS
+    if ran.drawn.entries:  # it ends when these are done
+        return took_s - last_s
+    return took_s - max(ran.time_limit_s, last_s)
 
 
 def left_for_load_s(left_s: float, measured_s: Sequence[float]) -> float:

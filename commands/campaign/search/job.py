@@ -78,6 +78,7 @@ _OF_ALL_SEEDS = (
     "runs",
     "set_aside",
     "thin",
+    "everyday",
     "wall_s",
     "happened",
     "never",
@@ -194,6 +195,8 @@ def _summary(scenario: Scenario, found: Search, mode: SearchMode, folder: RunFol
         thin=found.thin,
         **accounts_of(found.records, found.others),
     )
+    if found.everyday:
+        summary = summary.replace(everyday=found.everyday)
     if found.reasons:
         evidence = [{"checker": STIMULI, "what": reason} for reason in found.reasons]
         summary = summary.replace(evidence=evidence)
@@ -232,7 +235,7 @@ def _with_passed_seeds(
     facts, searching = summed_facts(passed), subject_of(scenario.system).searching
     seen = searching.went_through(scenario, facts, _passed_workloads(found), profiles=mode.profiles)
     totals = Summary(valid=True, seeds=len(passed), facts=facts, accepted=summary.accepted)
-    totals = totals.replace(**seen)
+    totals = totals.replace(everyday=found.everyday, **seen)
     return summary.replace(passed=totals.replace(checkers=_checkers(found))) if passed else summary
 
 

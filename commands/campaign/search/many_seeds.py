@@ -27,7 +27,7 @@ from commands.campaign.search.planner import PLAIN, Planner, SearchMode
 from commands.campaign.search.recorder import Recorder
 from commands.campaign.search.run_record import COUNTED, RunRecord
 from commands.campaign.search.runner import Runner
-from commands.campaign.search.verdict import Demands, judge_search, summed_facts
+from commands.campaign.search.verdict import Demands, everyday_table, judge_search, summed_facts
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.observation import OF_EARLY_CHECKS
 from harness.checkers.checker import Valid
@@ -64,6 +64,7 @@ class Search(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
     first: RunRecord | None
     reasons: Sequence[str] = ()
     thin: dict[str, Any] = {}
+    everyday: dict[str, dict[str, str]] = {}
     records: list[RunRecord]
     others: list[RunRecord] = []
     facts: dict[str, Any]
@@ -155,6 +156,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
         kinds_of_fault=searching.kinds_of_fault(scenario, profiles=mode.profiles),
         facts=searching.needed_facts(scenario, len(seeds)),
         guarantees=searching.needed_guarantees(scenario) if mode.needs_all_guarantees else {},
+        everyday=planner.everyday,
     )
     verdict = judge_search([*seeds, *recorder.others], demands, wall_s)
     seeds_with: Counter[str] = Counter()
@@ -164,6 +166,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
     example, failure = recorder.valid_example, recorder.first_failure
     return Search(
         **msgspec.structs.asdict(verdict),
+        everyday=everyday_table(seeds, planner.everyday),
         records=seeds,
         others=recorder.others,
         facts=summed_facts(seeds),

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from cluster.old_fields import OldFields
 from cluster.worlds.tape import Tape
 from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.checklist import Checklist
 from commands.campaign.search.joint_workloads import WorkloadTurns
 from commands.campaign.search.run_record import AttemptResult, RunRecord
 from commands.campaign.search.steering import Steering
@@ -26,6 +27,7 @@ from commands.campaign.seeds.kinds_of_run import CRASH, FULL_SPEED, QUIET
 from commands.campaign.seeds.seed_plan import Place, plan_trial
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.finding import Finding
+from harness.checkers.run.episode_facts import ENTRIES_BEGUN
 from harness.records.coverage import Cell
 from harness.scenario import Scenario, workloads_in
 
@@ -66,11 +68,20 @@ def fresh_attempt(
     scenario: Scenario, number: int, mode: SearchMode, left_s: float = inf
 ) -> Attempt:
     """Return run `number` of a search of `scenario` that is not steered."""
+    return _attempt_at(scenario, Place(number, left_s, mode.is_long), mode)
+
+
+def _attempt_at(scenario: Scenario, place: Place, mode: SearchMode) -> Attempt:
+    number = place.number
     plan = replace(scenario, seed=scenario.seed + number)
     if mode.wide or mode.profiles:
-        place = Place(number, left_s, mode.is_long)
         plan = subject_of(plan.system).searching.plan_seed(plan, mode.chosen, place, wide=mode.wide)
     return Attempt(number, plan, may_be_longer=mode.profiles and "time_limit_s" not in mode.chosen)
+
+
+def _with_drawn(attempt: Attempt, **changes: Any) -> Attempt:
+    drawn = replace(attempt.scenario.drawn, **changes)
+    return replace(attempt, scenario=replace(attempt.scenario, drawn=drawn))
 
 
 class Planner:
@@ -99,16 +110,37 @@ class Planner:
             for one in earlier
             if one.valid is True
         }
+        searching = subject_of(scenario.system).searching
+        self.everyday = searching.everyday_faults(scenario) if mode.profiles else {}
+        self._checklist = Checklist([*self.everyday], is_repeatable=scenario.simulated)
+        self._listed: dict[int, Attempt] = {}
+        """The seeds that took entries from the checklist, by their number."""
+        for record in earlier:
+            self._recall_entries(record)
+
+    def _recall_entries(self, record: RunRecord) -> None:
+        number, due = record.seed - self.scenario.seed, self._checklist.due() or ()
+        if begun := tuple(one for one in due if one in record.facts.get(ENTRIES_BEGUN, ())):
+            place = self._place(number)._replace(due=begun)
+            self._listed[number] = _attempt_at(self.scenario, place, self.mode)
+            self._checklist.learn(number, record.facts, is_judged=record.is_judged)
+
+    def _place(self, number: int) -> Place:
+        listed = sum(one < number for one in self._listed)
+        return Place(number, is_long=self.mode.is_long, listed=listed)
 
     def next_attempt(self, left_s: float = inf) -> Attempt | None:
         """Return the next attempt, whose load may last `left_s`. None means that there is none
-        for now: the result of a trial may allow more.
+        for now: the result of a trial or of everyday faults may allow more.
         """
         if self.seeds is not None and self._number >= self.seeds:
             return None
         workload = self._turns.workload(self._number)
         given = replace(self.scenario, workload=workload or self.scenario.workload)
-        fresh = fresh_attempt(given, self._number, self.mode, left_s)
+        if (due := self._checklist.due()) is None:
+            return None
+        place = self._place(self._number)._replace(left_s=left_s, due=due)
+        fresh = _attempt_at(given, place, self.mode)
         if fresh.scenario.time_limit_s > left_s and not fresh.is_first:
             return None
         if fresh.scenario.workload == self._turns.untried:
@@ -120,15 +152,18 @@ class Planner:
             self._workloads[self._number] = workload
         self._number += 1
         if self._lasting_exits:
-            drawn = replace(fresh.scenario.drawn, lasting_exits=tuple(self._lasting_exits))
-            fresh = replace(fresh, scenario=replace(fresh.scenario, drawn=drawn))
+            fresh = _with_drawn(fresh, lasting_exits=tuple(self._lasting_exits))
+        if due and (entries := fresh.scenario.drawn.entries):
+            tried = self._checklist.hand_out(fresh.number, entries)
+            fresh = self._listed[fresh.number] = _with_drawn(fresh, messages_tried=tried)
         return self.steering.attempt(fresh) if self.mode.steered else fresh
 
     def attempt_of(self, record: RunRecord) -> Attempt:
         """Return the attempt of a fresh simulated seed, which an earlier process may have run."""
         number = record.seed - self.scenario.seed
         workload = self._workloads.get(number, self.scenario.workload)
-        attempt = fresh_attempt(replace(self.scenario, workload=workload), number, self.mode)
+        given = replace(self.scenario, workload=workload)
+        attempt = self._listed.get(number) or _attempt_at(given, self._place(number), self.mode)
         return attempt.longer() if record.longer else attempt
 
     def learn_from_trial(self, trial: AttemptResult) -> Sequence[str]:
@@ -138,6 +173,8 @@ class Planner:
     def learn_from_seed(self, result: AttemptResult) -> tuple[Cell, ...]:
         """Return the cells that no earlier seed has covered."""
         scenario, has_passed = result.attempt.scenario, result.record.valid is True
+        if (number := result.attempt.number) in self._listed:
+            self._checklist.learn(number, result.record.facts, is_judged=result.record.is_judged)
         if has_passed:
             self.passed[scenario.workload] = result.checkers
         else:

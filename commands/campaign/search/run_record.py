@@ -15,7 +15,7 @@ from commands.campaign.search.joint_workloads import is_excused
 from harness.checkers.acceptance import Sighting
 from harness.checkers.checker import Valid
 from harness.checkers.finding_order import summary
-from harness.checkers.run.cut_off import BUDGET, WAITED
+from harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
 from harness.generator import SECOND_NS
 from harness.records.cause_groups import cause_texts
 from harness.records.coverage import Cell
@@ -65,7 +65,9 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """See `Finished.cpu_parts`."""
     state: State = msgspec.field(default=COUNTED, name="aside")
     what: str = ""
-    """Of a run without results: why. Of a trial: what it tried and found."""
+    """Of a run without results: why. Of a trial: what it tried and found. Of one that was cut
+    off: its overdue work.
+    """
     first_start_s: float = 0.0
     waited_s: float = 0.0
     """If it was cut off: see `harness.checkers.run.cut_off.WAITED`."""
@@ -86,6 +88,11 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def causes(self) -> tuple[str, ...]:
         """Its causes that are not accepted, the main one first."""
         return (self.cause, *self.further_causes) if self.cause else ()
+
+    @property
+    def is_judged(self) -> bool:
+        """Whether it has shown what its faults did."""
+        return self.valid != "unknown" and not self.is_masked
 
     @property
     def is_failure(self) -> bool:
@@ -138,7 +145,7 @@ def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptRes
         run=run,
         longer=attempt.is_second_try,
         state=state,
-        what=_trial_words(results) if state == TRIAL else "",
+        what=_trial_words(results) if state == TRIAL else results.facts.get(OVERDUE_WORK, ""),
         first_start_s=results.first_start_ns / SECOND_NS,
         waited_s=results.facts.get(WAITED, 0.0)
         if results.is_cut_off and not results.is_masked

@@ -11,12 +11,19 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.worlds.time_spent import LOAD, SPENT, longest_words
 from commands.campaign.run.outcome import fact_total
 from commands.campaign.search.accounts import is_stuck
 from commands.campaign.search.run_record import COUNTED, ERROR, NOT_STARTED, RunRecord
 from harness.checkers.checker import Valid
 from harness.checkers.run.crash_facts import KINDS_OF_FAULT, kinds_without_effect, struck_kinds
-from harness.checkers.run.episode_facts import LAST_EPISODE
+from harness.checkers.run.episode_facts import (
+    ENTRIES_BEGUN,
+    ENTRIES_DONE,
+    ENTRIES_VOID,
+    LAST_EPISODE,
+    service_and_fault,
+)
 from harness.scenario import CRASH_REPLAY
 
 UNKNOWN_SHARE_MAX: Final = 0.01
@@ -36,12 +43,15 @@ class Demands(msgspec.Struct, frozen=True, kw_only=True):
     """The smallest sum of each over all seeds."""
     guarantees: Mapping[str, str] = {}
     """Fact -> the guarantee that some seed must have exercised."""
+    everyday: Mapping[str, float] = {}
+    """The everyday faults, with the seconds of each. A pass is thin until all are done."""
 
 
 class SearchVerdict(msgspec.Struct, frozen=True):
     """A search that is not valid has a `first` run to blame, or else `reasons`.
 
-    A valid one is `thin` if some kinds of fault have not struck, see `Summary.thin`.
+    A valid one is `thin` if some kinds of fault or everyday faults are missing, see
+    `Summary.thin`.
     """
 
     valid: Valid
@@ -97,7 +107,36 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
     if reasons:
         return SearchVerdict("unknown", reasons=reasons)
     missing = [one for one in missing if one not in in_vain]  # more time is no remedy
-    return SearchVerdict(True, thin={"missing": missing, "budget": budget} if missing else {})
+    thin: dict[str, Any] = {"missing": missing, "budget": budget}
+    done = summed_facts(one for one in seeds if one.is_judged).get(ENTRIES_DONE, {})
+    if untried := [one for one in demands.everyday if one not in done]:
+        done_s = sum(cost_s for one, cost_s in demands.everyday.items() if one in done)
+        if done_s:
+            budget = f"{ceil(wall_s * sum(demands.everyday.values()) / done_s / 60) + 1}m"
+        thin |= {"untried": untried, "budget": budget}
+    spent = facts.get(SPENT, {})
+    if spent and max(spent, key=spent.get) != LOAD:  # which is what the time is for
+        thin["time"] = longest_words(spent)
+    return SearchVerdict(True, thin=thin if missing or untried else {})
+
+
+def everyday_table(
+    records: Sequence[RunRecord], entries: Iterable[str]
+) -> dict[str, dict[str, str]]:
+    """Return how far these seeds have come with each of `entries`, see `Summary.everyday`."""
+    facts = summed_facts(one for one in records if one.is_judged)
+    table: dict[str, dict[str, str]] = {}
+    for entry in entries:
+        begun, done, void = (
+            facts.get(fact, {}).get(entry, 0)
+            for fact in (ENTRIES_BEGUN, ENTRIES_DONE, ENTRIES_VOID)
+        )
+        state = "in part" if begun else "not yet"
+        if done:
+            state = "nothing to strike" if void == begun else "tried"
+        service, fault = service_and_fault(entry)
+        table.setdefault(service, {})[fault] = state
+    return table
 
 
 def _makes_up_for(masked: Sequence[RunRecord], valid: Sequence[RunRecord]) -> bool:

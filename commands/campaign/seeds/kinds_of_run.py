@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from nemesis.episodes.everyday import EVERYDAY
 from nemesis.episodes.program_schedule import MESSAGES
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
@@ -42,6 +43,7 @@ _QUIET: Final = Load((5.0, 20.0), writes_max=(10,))
 _LIGHT: Final = Load((20.0, 40.0, 40.0, 100.0), writes_max=(10, 30, 100))
 _THIN: Final = Load((10.0, 20.0), writes_max=(5,))
 _STEADY: Final = Load((20.0, 40.0), writes_max=(10,))
+_EVEN: Final = Load((20.0,), writes_max=(10,))
 _BRISK: Final = Load((100.0,))
 _MIXED: Final = Load((60.0, 100.0, 100.0, 300.0))
 _MEDIUM: Final = Load((100.0, 200.0, 300.0))
@@ -68,6 +70,7 @@ KINDS: Final = (
     # Size(share in a cluster, share on a single node, seconds, load)
     #                in real time                in simulation
     Kind(EPISODES,   Size(12, 5, 12.0, _MIXED),  Size(12, 5, 3.0, _LIGHT)),
+    Kind(EVERYDAY,   Size(12, 1, 36.0, _EVEN),   Size(12, 1, 14.0, _EVEN)),
     Kind(FULL_SPEED, Size( 1, 2,  4.0, _FULL),   Size( 1, 2, 0.5, _HEAVY)),
     Kind(DAMAGE,     Size( 9, 0, 10.0, _MEDIUM), Size( 9, 0, 6.0, _MEDIUM)),
     Kind(ONE_NODE,   Size( 2, 0, 10.0, _MEDIUM), Size( 1, 0, 3.0, _LIGHT)),
@@ -79,7 +82,9 @@ KINDS: Final = (
     Kind(MESSAGES,   Size( 1, 1, 12.0, _STEADY), Size( 1, 1, 6.0, _THIN)),
     Kind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
 )
-"""Of two kinds with equal shares, the upper one comes first in a search."""
+"""Of two kinds with equal shares, the upper one comes first in a search. The share of `EVERYDAY`
+is for after the list is done, and its seconds are what the entries of one seed may cost.
+"""
 # fmt: on
 
 GROWTH_SEEDS: Final = 12
@@ -92,11 +97,11 @@ TRANSACTIONS_AT_FULL_SPEED: Final = 6
 isolation fails under contention.
 """
 MESSAGES_WITHOUT_LEADER: Final = 6
-MESSAGES_AMONG_SERVICES: Final = 30
-"""How many times its share `MESSAGES` has if several nodes name no leader, and if they also belong
-to several services, as those of an application do. Most other episodes are about the failover of a
-replicated log, which such a system need not have.
+"""How many times its share `MESSAGES` has in a cluster that names no leader. Most other episodes
+are about the failover of a replicated log, which such a system need not have.
 """
+ALL_LEAD_EVERY: Final = 2
+"""In one of so many seeds of `EPISODES`, each node leads before the closing crash."""
 
 CLUSTER_EPISODES: Final = (
     "leader_cut_off",

@@ -6,21 +6,24 @@ the system's safe settings are drawn from the seed itself. What the user chose s
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
+from itertools import accumulate
 from math import ceil, inf
 from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from cluster.systems.services import all_nodes, services_of, tells_leader
+from cluster.systems.services import all_nodes, tells_leader
 from cluster.systems.system import System
 from cluster.worlds.system.abilities import abilities
 from cluster.worlds.tape import Stream, Tape
 from commands.campaign.seeds import kinds_of_run as kinds
 from commands.campaign.seeds.settings import pick
-from commands.campaign.systems.faults import episode_scope
+from commands.campaign.systems.everyday_list import is_application
+from commands.campaign.systems.faults import episode_scope, everyday_list
 from commands.campaign.systems.joint_scenarios import with_workloads
 from harness.scenario import (
     ALL_NEMESES,
@@ -32,6 +35,7 @@ from harness.scenario import (
     Scenario,
     workloads_in,
 )
+from nemesis.episodes.everyday import EVERYDAY
 from nemesis.episodes.program_schedule import MESSAGES, possible_openings
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
@@ -52,6 +56,14 @@ SIMULATED_SECOND_RUN: Final = 5
 """A simulation would only repeat itself, so its second run is so many times as long."""
 PLANNED_QUARTERS: Final = (0, 2, 1, 3)
 """How far ahead in the order of episodes those of one seed are. Most seeds have time for two."""
+OVERRUN_S: Final = 5.0
+"""How long after its time limit the episode of an application, or one at messages, still makes
+faults. Those of a cluster build on each other, so they go on as far as the budget allows.
+"""
+ENTRIES_SLOWER: Final = {False: 1.5, True: 3.0}
+"""How many times their estimate the entries of a seed may take, by whether it is simulated."""
+FIRST_ENTRIES_SHARE: Final = 0.45
+"""The first entries get at most this share of the time, since no ending was measured yet."""
 
 WAITING_HZ: Final = 50.0
 SIMULATED_WAITING_HZ: Final = 20.0
@@ -81,12 +93,15 @@ TRIAL_TIMEOUTS: Final = {"recovery_timeout_s": 8.0, "final_timeout_s": 8.0}
 
 class Place(NamedTuple):
     """Where a seed stands in its search: its `number` from 0, and the time that is left for its
-    load. A search that `is_long` can spare its first seed for a `kinds.CRASH`.
+    load. A search that `is_long` can spare its first seed for a `kinds.CRASH`. `due` are the
+    everyday faults that wait for a seed, and `listed` earlier seeds have taken such.
     """
 
     number: int
     left_s: float = inf
     is_long: bool = False
+    due: tuple[str, ...] = ()
+    listed: int = 0
 
 
 def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: Place) -> Scenario:
@@ -99,7 +114,7 @@ def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: 
         return given
     draw = Tape(given.seed).stream("kind of run")
     plan = given
-    if len(system.versions) < 2 and {*given.nemesis} <= {ALL_NEMESES, SURVIVABLE}:
+    if _draws_its_kind(given, system):
         kind, turn = _kind_at(place, given, system, chosen)
         plan = _with_faults(given, system, place, kind, turn)
         plan = _with_deadline(plan, system, place, is_chosen="time_limit_s" in chosen)
@@ -108,6 +123,18 @@ def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: 
     if "rate" in chosen:
         plan = replace(plan, rate=given.rate, drawn=replace(plan.drawn, waiting_rate=0.0))
     return replace(plan, concurrency=given.concurrency) if "concurrency" in chosen else plan
+
+
+def listed_faults(given: Scenario, system: System) -> dict[str, float]:
+    """Return the everyday faults of a search in their order, with the seconds that each costs."""
+    if given.faults or not _draws_its_kind(given, system):
+        return {}
+    plan = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=EVERYDAY))
+    return {entry.name: entry.cost_s for entry in everyday_list(plan, system)}
+
+
+def _draws_its_kind(given: Scenario, system: System) -> bool:
+    return len(system.versions) < 2 and {*given.nemesis} <= {ALL_NEMESES, SURVIVABLE}
 
 
 def plan_trial(given: Scenario) -> Scenario:
@@ -166,15 +193,18 @@ def _kind_at(
     place: Place, given: Scenario, system: System, chosen: AbstractSet[str]
 ) -> tuple[str, int]:
     """Return the kind of run at `place`, and how many seeds of that kind come before it."""
-    number = place.number
+    number = place.number - place.listed
     may_crash = not given.nemesis and not {"kill", "power"}.isdisjoint(system.faults)
     may_be_short = given.workload != TEST_COMMANDS and not chosen & {"rate", "time_limit_s"}
     # Starts and elections make a simulated cluster's crash cost almost as much as a whole seed.
     is_cheap = _is_single(given, system) or not (given.simulated or _leaves_backlog(given))
     if place.is_long and may_crash and may_be_short and is_cheap:
-        if not number and place.left_s >= SPARE_MIN_S:
+        if not place.number and place.left_s >= SPARE_MIN_S:
             return kinds.CRASH, 0
         number = max(0, number - 1)
+    # Most bugs of a single server need its disk, so the list takes turns with the other kinds.
+    if place.due and (is_application(system) or place.listed < number):
+        return EVERYDAY, place.listed
     order = _rotated(in_turns(_shares(given, system, chosen)), given, place)
     rounds, position = divmod(number, len(order))
     kind = order[position]
@@ -208,11 +238,11 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
     }
     if _is_single(given, system) and given.workload == "append":
         shares[kinds.FULL_SPEED] *= kinds.TRANSACTIONS_AT_FULL_SPEED
-    if _is_single(given, system) or tells_leader(type(system)):
+    if _is_single(given, system) or is_application(system):
         return shares
-    if services_of(system):  # the first in the table also begins the search
-        share = shares.pop(MESSAGES) * kinds.MESSAGES_AMONG_SERVICES
-        return {MESSAGES: share, **shares}
+    del shares[EVERYDAY]
+    if tells_leader(type(system)):
+        return shares
     return {**shares, MESSAGES: shares[MESSAGES] * kinds.MESSAGES_WITHOUT_LEADER}
 
 
@@ -231,6 +261,9 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
         nemesis=nemesis.get(kind, [EPISODES, *given.nemesis]),
         drawn=Drawn(kind=kind),
     )
+    if kind == EVERYDAY:
+        entries = _entries(plan, listed_faults(given, system), place)
+        return replace(plan, drawn=replace(plan.drawn, entries=entries))
     if kind not in (EPISODES, kinds.ONE_NODE):
         return plan
     scope = episode_scope(plan, system)
@@ -238,7 +271,16 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
     possible = possible_openings(scope)
     names = _rotated([name for name in order if name in possible], given, place)
     first = _first_episodes(names, turn)
-    return replace(plan, drawn=replace(plan.drawn, episodes=first))
+    all_lead = scope.fails_over and scope.tells_leader and turn % kinds.ALL_LEAD_EVERY == 1
+    return replace(plan, drawn=replace(plan.drawn, episodes=first, all_lead=all_lead))
+
+
+def _entries(plan: Scenario, costs_s: Mapping[str, float], place: Place) -> tuple[str, ...]:
+    """Return the first entries that are due, or else random ones; as many as fit into a seed."""
+    draw = Tape(plan.seed).stream("entries")
+    names = place.due or sorted(costs_s, key=lambda _: draw.fraction())
+    sums_s = [*accumulate(costs_s[name] for name in names)]
+    return tuple(names[: max(1, bisect_right(sums_s, _sizes(plan)[EVERYDAY].seconds))])
 
 
 def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
@@ -254,16 +296,30 @@ def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
 def _with_deadline(plan: Scenario, system: System, place: Place, *, is_chosen: bool) -> Scenario:
     """Return `plan` with its time limit. This is the one place that decides how long a seed is."""
     length_s, left_s = plan.time_limit_s, max(place.left_s, LOAD_MIN_S)
-    if not is_chosen:
+    if not is_chosen and plan.kind == EVERYDAY:
+        length_s = _time_for_entries(plan, system, place, left_s)
+    elif not is_chosen:
         length_s = _sizes(plan)[plan.kind].seconds
         length_s *= min(kinds.GROWTH_MAX, 1 + place.number / kinds.GROWTH_SEEDS)
         if _is_single(plan, system) and plan.kind in (EPISODES, kinds.ONE_NODE):
             length_s *= kinds.SINGLE_NODE_LENGTH
         length_s = min(round(length_s, 1), left_s)
     budget_s = max(length_s, left_s) if left_s < SECONDS_MAX else 0.0
+    if plan.kind in (EVERYDAY, MESSAGES) or is_application(system):
+        budget_s = min(length_s + OVERRUN_S, budget_s or SECONDS_MAX)
     ends_early = plan.simulated and plan.kind != kinds.CRASH
     drawn = replace(plan.drawn, budget_s=budget_s, ends_early=ends_early)
     return replace(plan, time_limit_s=length_s, drawn=drawn)
+
+
+def _time_for_entries(plan: Scenario, system: System, place: Place, left_s: float) -> float:
+    """Return the time limit of a seed that ends sooner if its entries are done."""
+    listed = everyday_list(plan, system)
+    cost_s = sum(entry.cost_s for entry in listed if entry.name in plan.drawn.entries)
+    length_s = max(cost_s, _sizes(plan)[EVERYDAY].seconds) * ENTRIES_SLOWER[plan.simulated]
+    if not place.listed:
+        left_s = max(LOAD_MIN_S, FIRST_ENTRIES_SHARE * left_s)
+    return round(min(length_s, left_s, SECONDS_MAX), 1)
 
 
 def _with_pace(plan: Scenario, draw: Stream) -> Scenario:
@@ -277,7 +333,7 @@ def _with_pace(plan: Scenario, draw: Stream) -> Scenario:
         burst=pick(draw, *BURSTS),
         waiting_rate=SIMULATED_WAITING_HZ if is_light else WAITING_HZ,
     )
-    if plan.kind == MESSAGES and _leaves_backlog(plan):
+    if plan.kind == EVERYDAY or (plan.kind == MESSAGES and _leaves_backlog(plan)):
         drawn = replace(drawn, burst=1, waiting_rate=BACKLOG_WAITING_HZ)
     plan = replace(plan, rate=pick(draw, *load.rates_hz), drawn=drawn)
     names = workloads_in(plan.workload)

@@ -35,6 +35,10 @@ class Searching(Protocol):
         draw their kind of run too.
         """
 
+    def everyday_faults(self, scenario: Scenario) -> Mapping[str, float]:
+        """Return the list that a search works through first, with the seconds of each entry."""
+        return {}
+
     def went_through(
         self,
         scenario: Scenario,

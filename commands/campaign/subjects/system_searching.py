@@ -10,7 +10,7 @@ from typing import Any
 from cluster.systems.system import System
 from commands.campaign.project.systems import load_system_of, with_options
 from commands.campaign.run.outcome import Finished
-from commands.campaign.seeds.seed_plan import Place, plan_seed
+from commands.campaign.seeds.seed_plan import Place, listed_faults, plan_seed
 from commands.campaign.subjects.searching import Searching
 from commands.campaign.systems.faults import faults_left_out
 from commands.campaign.systems.supported_workloads import Probe, supported_workloads
@@ -42,6 +42,9 @@ class SystemSearching(Searching):
         if scenario.faults:
             return ()
         return faults_left_out(scenario, self.system(scenario), profiles=profiles)[0]
+
+    def everyday_faults(self, scenario: Scenario) -> Mapping[str, float]:
+        return listed_faults(scenario, self.system(scenario))
 
     def went_through(
         self,

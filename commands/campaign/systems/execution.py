@@ -33,6 +33,7 @@ from cluster.worlds.real_time.log_watch import LogWatch
 from cluster.worlds.system.programs import find_program
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
+from cluster.worlds.time_spent import SPENT
 from commands.campaign.project.copies import name_of_copy
 from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used
@@ -65,7 +66,7 @@ from commands.campaign.systems.versions import first_versions, running_versions
 from harness.checkers.run.cut_off import longest_wait
 from harness.errors import UserMistake
 from harness.runner.test import triggers_of
-from harness.scenario import NEWEST_RULES, WORKLOAD_RULES, Scenario, dump_scenario, workloads_in
+from harness.scenario import Scenario, dump_scenario, workloads_in
 from harness.store import RunFolder
 from harness.triggers import chain_of
 from harness.user_files import missing_file
@@ -214,7 +215,8 @@ def judge_system(
     """Judge a run of `system`; a simulated one has a `fingerprint`."""
     if observed.is_cut_off:
         history = observed.journal.operations
-        plan = for_safety(plan, longest_wait(history, observed.duration_ns, observed.wait))
+        wait = longest_wait(history, observed.duration_ns, observed.wait)
+        plan = for_safety(plan, wait, overdue=observed.overdue, spent=observed.spent_ms)
     # A search draws these too, and they may be why a run fails.
     load = {name: value for name in ("value_bytes", "slow") if (value := getattr(system, name))}
     services: dict[str, Any] = (
@@ -246,7 +248,7 @@ def judge_system(
         system_options=changed_options(type(system), plan.scenario.options) | load,
         program=observed.program,
         versions=running_versions(observed.trace),
-        workload_rules=plan.scenario.options.get(WORKLOAD_RULES, NEWEST_RULES),
+        workload_rules=plan.scenario.rules,
         promise=plan.promise,
         promise_source=system.source,
         disk_rule=name_rule(plan.scenario),
@@ -255,6 +257,8 @@ def judge_system(
         first_start_ns=observed.first_start_ns,
         **services,
     )
+    if observed.spent_ms and plan.scenario.kind:
+        finished.results["facts"][SPENT] = observed.spent_ms
     checkers = finished.results["checkers"]
     if plan.scenario.workload == "counter" and "counter" in checkers:
         checkers["linearizable"] = {**checkers["counter"], "evidence": [], "same_as": "counter"}

@@ -7,10 +7,11 @@ from collections.abc import Collection, Sequence
 import msgspec
 
 from cluster.systems.described import DescribedService
-from cluster.systems.services import further_nodes, own_nodes, services_of
+from cluster.systems.services import all_nodes, further_nodes, own_nodes, services_of
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System, changes_members
 from cluster.worlds.system.abilities import abilities
+from commands.campaign.project.extensions import is_file
 from commands.campaign.run.shared_plan import (
     exact_package,
     expand_groups,
@@ -20,16 +21,20 @@ from commands.campaign.run.shared_plan import (
     with_ending,
 )
 from commands.campaign.run.world_errors import UnsupportedByWorld
-from commands.campaign.systems.services import at_services, last_episodes
+from commands.campaign.systems.everyday_list import is_application, list_for
+from commands.campaign.systems.services import at_services, further_scopes, last_episodes
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
 from harness.errors import UserMistake
-from harness.generator import SECOND_NS
+from harness.generator import SECOND_NS, Generatorish
 from harness.runner.client import Nemesis
-from harness.scenario import ALL_NEMESES, NO_NEMESIS, Drawn, Scenario
+from harness.scenario import ALL_NEMESES, EVERYDAY_RULES, NO_NEMESIS, Drawn, Scenario, workloads_in
 from nemesis.catalogue import NEMESES, REFERENCE_ONLY, strikes_of
+from nemesis.episodes.everyday import EVERYDAY, Entry, everyday_episodes
 from nemesis.episodes.program_schedule import (
     MESSAGES,
     OPENINGS,
+    before_closing,
+    last_episode,
     program_openings,
 )
 from nemesis.episodes.schedule import EPISODES, Scope
@@ -92,11 +97,47 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
     strikes = {name: strikes_of(name, options) for name in named if name in names}
     pace = INTERVALS_S if scenario.nemesis else _UNNAMED_S
     packages = at_services(random_packages(names, options, pace), system, options, _VERBS)
+    if "scope" in options and scenario.kind == EVERYDAY:
+        episodes = everyday_episodes(_planned_entries(scenario, system), scenario.rate)
+        packages = [msgspec.structs.replace(packages[0], generator=episodes)]
     package = with_ending(packages, ending, first=strikes)
     if "scope" in options:
-        closing = last_episodes(system, options["scope"], _VERBS)
+        closing = _closing(scenario, system, options["scope"])
         package = msgspec.structs.replace(package, closing=closing)
     return SystemFaults(names, package, strikes)
+
+
+def _closing(scenario: Scenario, system: System, scope: Scope) -> Generatorish:
+    """Return the episodes that end a run."""
+    if scenario.kind == EVERYDAY:  # the other services have entries for their crashes
+        return last_episode(scope)
+    crashes: Generatorish = last_episodes(system, scope, _VERBS)
+    if scenario.rules < EVERYDAY_RULES:
+        return crashes
+    return [before_closing(scope, all_lead=scenario.drawn.all_lead), crashes]
+
+
+def everyday_list(scenario: Scenario, system: System) -> list[Entry]:
+    """Return the everyday faults of an application or a single server; a cluster has none."""
+    if not is_application(system) and len(all_nodes(system, scenario.nodes)) > 1:
+        return []
+    own = episode_scope(scenario, system)
+    stated = {} if "settle_s" in system.options else scenario.options
+    scopes = [*further_scopes(system, own, _VERBS), own]
+    return list_for(system, scopes, stated.get("settle_s", system.settle_s))
+
+
+def _planned_entries(scenario: Scenario, system: System) -> list[Entry]:
+    possible = {entry.name: entry for entry in everyday_list(scenario, system)}
+    for name in scenario.drawn.entries:
+        check_word("drawn.entries:", name, possible)
+    return [possible[name] for name in scenario.drawn.entries]
+
+
+def awaits_work(scenario: Scenario) -> bool:
+    """Return whether the episodes of a seed wait for the work that its promises leave behind."""
+    has_promise = any(name == "jobs" or is_file(name) for name in workloads_in(scenario.workload))
+    return has_promise and bool(scenario.kind) and scenario.rules >= EVERYDAY_RULES
 
 
 def _of_episodes(scenario: Scenario, system: System) -> tuple[str, ...]:
@@ -138,6 +179,7 @@ def episode_scope(scenario: Scenario, system: System) -> Scope:
     verbs = [verb for name, verb in _VERBS.items() if name in allowed]
     verbs += ["stop", "remove"] if "kill" in allowed else []  # these end the node's process
     kind, drawn = type(system), scenario.drawn
+    verbs += ["kill-process", "crash-at-next-message"] if drawn.kind == EVERYDAY else []
     for name in drawn.episodes:
         check_word("drawn.episodes:", name, OPENINGS)
     # A stored seed may be run again with a time limit beyond the budget of its search.
@@ -150,6 +192,7 @@ def episode_scope(scenario: Scenario, system: System) -> Scope:
         starts_in_parts=kind.recover is System.recover and not system.in_order,
         among_services=bool(services_of(system)),
         at_messages=drawn.kind == MESSAGES and "message-crashes" in able,
+        awaits_work=awaits_work(scenario),
         first=drawn.episodes,
         writes_max=drawn.writes_max,
         end_ns=round(end_s * SECOND_NS),

@@ -27,7 +27,7 @@ from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
-from harness.scenario import NEWEST_RULES, READ_BACK_RULES, TRIAL, WORKLOAD_RULES, Scenario
+from harness.scenario import READ_BACK_RULES, TRIAL, Scenario
 from harness.store import RunFolder
 from workloads import antithesis
 
@@ -60,6 +60,10 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     is_cut_off: bool = False
     wait: Wait | None = None
     """If it was cut off: the nodes that the world was waiting for."""
+    overdue: str = ""
+    """And the acknowledged work that was not done."""
+    spent_ms: dict[str, int] = {}
+    """In real time: see `cluster.worlds.time_spent.SPENT`."""
 
 
 def observe(
@@ -121,7 +125,16 @@ def observe(
         commands=noted_commands(world.system),
         is_cut_off=is_cut_off,
         wait=wait,
+        overdue=_overdue_work(world) if is_cut_off else "",
+        spent_ms=world.signals.spent.totals_ms(world.first_start_ns, world.now_ns())
+        if is_up and not scenario.simulated
+        else {},
     )
+
+
+def _overdue_work(world: SystemWorld) -> str:
+    signals = world.signals
+    return "; ".join(filter(None, (one.overdue(signals.standstill_ns) for one in signals.backlogs)))
 
 
 async def _carry_out(
@@ -137,7 +150,7 @@ async def _carry_out(
     scenario = plan.scenario
     has_commands = scenario.workload == antithesis.TEST_COMMANDS
     goes_on = not has_commands or await antithesis.begin(plan.test, world, journal)
-    watches_effects = scenario.options.get(WORKLOAD_RULES, NEWEST_RULES) >= READ_BACK_RULES
+    watches_effects = scenario.rules >= READ_BACK_RULES
     if watches_effects:
         await world.effects.begin()
     folder.begin()

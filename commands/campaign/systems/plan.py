@@ -25,7 +25,7 @@ from commands.campaign.project.systems import name_of, with_options
 from commands.campaign.run.images import IMAGE_OPTIONS
 from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
 from commands.campaign.run.shared_plan import Planned, make_test
-from commands.campaign.systems.faults import system_faults
+from commands.campaign.systems.faults import awaits_work, system_faults
 from commands.campaign.systems.joint_scenarios import PROMISE, option_types, with_workloads
 from commands.campaign.systems.services import all_may_exit, excusing_exits
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions
@@ -50,6 +50,7 @@ from harness.runner.timeouts import (
 )
 from harness.scenario import (
     CONCURRENCY_MAX,
+    EVERYDAY_RULES,
     FIRST_RULES,
     NEWEST_RULES,
     NO_NEMESIS,
@@ -101,6 +102,9 @@ single keys reads as many as were written, twice.
 
 FINAL_OPERATIONS_MAX = 16
 """How many final operations of a client may each take the longest time."""
+
+AFTER_LEASE_NS = 3 * SECOND_NS
+"""How long a seed waits for work to go on after its lease has ended."""
 
 _Timeout = Annotated[float, msgspec.Meta(gt=0, le=SECONDS_MAX)]
 TIMES: dict[str, Any] = {
@@ -205,7 +209,7 @@ def plan_system(
     limits = recovery_limits(system, first_start_ns)
     final_ns = final_timeout_ns(system, scenario.time_limit_s)
     timeouts = ClientTimeouts(round(system.timeout_s * SECOND_NS), final_ns)
-    clients = _clients(scenario, system, methods, limits)
+    clients = msgspec.structs.replace(_clients(scenario, system, methods, limits), signals=signals)
     make_load = partial(_load, tape=tape, system=system, timeouts=timeouts, limits=limits)
     asked = client_nodes(system, scenario.nodes)
     burst = (BURST not in system.options and scenario.options.get(BURST)) or scenario.drawn.burst
@@ -218,15 +222,15 @@ def plan_system(
         names = workloads_in(scenario.workload)
         load = _load_at(asked, names, scenario, clients, make_load=make_load, burst=burst)
     workload = msgspec.structs.replace(load.workload, burst=burst)
-    is_drawn = bool(scenario.kind)  # a search has other seeds to spend its time on
-    ready = ReadyNemesis(lambda lost: timeouts.end_load(hopeless=lost and is_drawn))
-    faults = system_faults(scenario, system, ready)
+
+    def end_load(is_lost: bool) -> None:  # noqa: FBT001 - see `ReadyNemesis`
+        # A search has other seeds to spend its time on.
+        is_hopeless = is_lost or _would_only_wait(signals)
+        timeouts.end_load(hopeless=is_hopeless and bool(scenario.kind))
+
+    faults = system_faults(scenario, system, ReadyNemesis(end_load))
     if signals:
-        signals.rules = clients.rules
-        signals.lasting_exits = scenario.drawn.lasting_exits
-    if signals and clients.read_back and _is_calm_between_episodes(scenario, load):
-        signals.recovery_ns = max(limits.rejoin_ns, clients.settle_ns if load.stated else 0)
-        signals.has_jobs = "jobs" in load.stated
+        _prepare_signals(signals, scenario, load, clients, limits)
     package = faults.package
     if scenario.kind == TRIAL:
         package = msgspec.structs.replace(package, outlasts=True)
@@ -261,6 +265,31 @@ def plan_system(
     )
 
 
+def _prepare_signals(
+    signals: RunSignals, scenario: Scenario, load: _Load, clients: Clients, limits: RecoveryLimits
+) -> None:
+    signals.rules = clients.rules
+    signals.lasting_exits = scenario.drawn.lasting_exits
+    signals.messages_tried = scenario.drawn.messages_tried
+    has_drawn_faults = bool(scenario.kind) and not scenario.faults
+    signals.is_drawn = has_drawn_faults and clients.rules >= EVERYDAY_RULES
+    signals.standstill_ns = max(limits.serve_ns, clients.settle_ns)
+    if has_drawn_faults:
+        # To be wrong here costs only an early ending, which has all the patience.
+        lease_ns = clients.settle_ns or limits.serve_ns // 3
+        signals.standstill_ns = lease_ns + AFTER_LEASE_NS
+    if clients.read_back and _is_calm_between_episodes(scenario, load):
+        signals.recovery_ns = max(limits.rejoin_ns, clients.settle_ns if load.stated else 0)
+        signals.has_jobs = "jobs" in load.stated and not awaits_work(scenario)
+
+
+def _would_only_wait(signals: RunSignals | None) -> bool:
+    """Return whether a seed has failed already, and has an ending with long waits."""
+    if signals is None or not signals.is_drawn:
+        return False
+    return signals.has_failed and (signals.is_stuck or bool(signals.backlogs))
+
+
 def _checkers(scenario: Scenario, system: System, load: _Load) -> tuple[Checker, ...]:
     """Return the checkers of `load`, and those that the system and the kind of run add."""
     return (
@@ -282,7 +311,7 @@ def _clients(
         agree_ns=limits.rejoin_ns + settle_ns,
         settle_ns=settle_ns,
         is_joint=len(workloads_in(scenario.workload)) > 1,
-        rules=scenario.options.get(WORKLOAD_RULES, NEWEST_RULES),
+        rules=scenario.rules,
     )
 
 

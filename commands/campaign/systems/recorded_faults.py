@@ -15,6 +15,7 @@ import msgspec
 from cluster.command_name import CALLED
 from cluster.node_names import OWN, service_of
 from cluster.trace import Event, RoleChanged
+from harness.checkers.run.episode_facts import ENTRY
 from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
@@ -78,6 +79,7 @@ def _fault(
     if "steps" in value:  # with the crash points that the episode chose
         value["steps"] = _list(completed, "steps") or value["steps"]
         value.pop("end_ns", None)
+        value.pop(ENTRY, None)
     if "around_leader" in value:
         value["around_leader"] |= _first_led(completed, leaders)
     # The load may have ended while the fault waited for its turn.

@@ -26,7 +26,7 @@ from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.checkers.traits import traits_of
 from harness.errors import UserMistake
-from harness.scenario import FaultEntry, Scenario
+from harness.scenario import EVERYDAY_RULES, WORKLOAD_RULES, FaultEntry, Scenario
 from nemesis.catalogue import NEMESES
 from nemesis.episodes.program_schedule import last_episode, program_episodes
 from nemesis.episodes.schedule import EPISODES, Scope
@@ -99,9 +99,10 @@ def at_services(
     found = []
     for package in packages:
         if package.name == EPISODES and "scope" in options:
-            scopes = [options["scope"], *_scopes(system, options["scope"], verbs)]
+            scopes = [options["scope"], *further_scopes(system, options["scope"], verbs)]
             further = [program_episodes(one) for one in scopes[1:]]
-            shares = [_share_at_messages(system, one) for one in scopes if one.at_messages]
+            is_old = options.get(WORKLOAD_RULES, EVERYDAY_RULES) < EVERYDAY_RULES
+            shares = [_old_share(system, one) for one in scopes if one.at_messages and is_old]
             schedule = one_of([one.generator for one in (package, *further)], shares)
             found.append(msgspec.structs.replace(package, generator=schedule))
         else:
@@ -114,13 +115,8 @@ def at_services(
     return found
 
 
-def _share_at_messages(system: System, scope: Scope) -> int:
-    """Return the share of a service in the crashes at messages.
-
-    A client knows that a request may be half done if it gets no answer. A service without clients
-    has nobody to tell: what it leaves half done was acknowledged long ago. A dependency is not
-    under test, and crashes only to leave the others in doubt.
-    """
+def _old_share(system: System, scope: Scope) -> int:
+    """Return the share of a service in the crashes at messages, before `EVERYDAY_RULES`."""
     kind = kind_of(system, service_of(scope.nodes[0]))
     if issubclass(kind, Dependency):
         return 1
@@ -129,7 +125,7 @@ def _share_at_messages(system: System, scope: Scope) -> int:
 
 def last_episodes(system: System, own: Scope, verbs: Mapping[str, str]) -> Any:
     """Return the episodes that end a run: the nodes of each service crash, the own ones last."""
-    further = [last for one in _scopes(system, own, verbs) if (last := last_episode(one))]
+    further = [last for one in further_scopes(system, own, verbs) if (last := last_episode(one))]
     return [*further, last_episode(own)] if further else last_episode(own)
 
 
@@ -139,7 +135,7 @@ def _may_hit(nemesis: str, kind: type[Service]) -> bool:
     return kind.faults is None or nemesis in kind.faults
 
 
-def _scopes(system: System, own: Scope, verbs: Mapping[str, str]) -> Iterator[Scope]:
+def further_scopes(system: System, own: Scope, verbs: Mapping[str, str]) -> Iterator[Scope]:
     """Yield what episodes may do to each further service that may have faults."""
     for name, kind in services_of(system).items():
         spared = {verb for nemesis, verb in verbs.items() if not _may_hit(nemesis, kind)}

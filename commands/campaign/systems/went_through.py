@@ -12,6 +12,7 @@ from cluster.worlds.system.abilities import abilities
 from commands.campaign.systems.faults import faults_left_out
 from harness.checkers.run.assertions import never_met
 from harness.checkers.run.crash_facts import in_vain, kinds_without_effect, struck_kinds
+from harness.checkers.run.episode_facts import OVERDUE
 from harness.checkers.run.exit_codes import never_ended
 from harness.checkers.run.fault_effects import WRITES_TORN
 from harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
@@ -174,6 +175,7 @@ def went_through(
         for what, fact in (
             ("crashes at messages",) * 2,
             ("crashes in recovery",) * 2,
+            (OVERDUE, OVERDUE),
             ("disk errors met", "disk errors"),
             ("waits in vain with no fault in force", "waits in vain"),
         )

@@ -18,6 +18,8 @@ BUDGET: Final = "budget"
 """The checker that the results of such a run name."""
 WAITED: Final = "waited_s"
 """Its fact: for how long the run had been waiting, without a fault, when it was cut off."""
+OVERDUE_WORK: Final = "overdue_work"
+"""Its fact for acknowledged work that had long been undone then, in words."""
 
 STUCK_MIN_S: Final = 10.0
 STUCK_STARTS: Final = 10
@@ -99,16 +101,16 @@ def _failing_last_reads(history: Sequence[Operation], now_ns: int) -> Iterator[W
 
 
 class Unfinished:
-    """Returns unknown, with `words` about the cut and with the `wait` that it found."""
+    """Returns unknown, with `words` about the cut, and the `wait` and `overdue` work it found."""
 
     name = BUDGET
     traits = Traits(promise="none", explains_unknown=True)
 
-    def __init__(self, words: str, wait: Wait | None = None) -> None:
-        self._words, self._wait = words, wait
+    def __init__(self, words: str, wait: Wait | None = None, overdue: str = "") -> None:
+        self._words, self._wait, self._overdue = words, wait, overdue
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`; fact `WAITED`."""
+        """See `Checker`; facts `WAITED` and `OVERDUE_WORK`."""
         waited_s = round(self._wait.duration_ns / _SECOND_NS, 1) if self._wait else 0.0
         what = self._words
         if self._wait and waited_s >= STUCK_MIN_S:
@@ -116,4 +118,7 @@ class Unfinished:
                 f"without any fault, the run had waited {waited_s:.0f} s for {self._wait.what}, "
                 f"and then {what}"
             )
-        return untested(self.name, {WAITED: waited_s}, what)
+        if not self._overdue:
+            return untested(self.name, {WAITED: waited_s}, what)
+        facts = {WAITED: waited_s, OVERDUE_WORK: self._overdue}
+        return untested(self.name, facts, f"work was overdue ({self._overdue}), and then {what}")

@@ -29,6 +29,7 @@ _REFUSED = {
     "node": ("{} served no client", "a node serves no client"),
     "key": ("the key {} took no write", "a key takes no write"),
     "writes": ("no node took a write", "no node takes a write"),
+    "operation": ("no {} succeeded", "no {} succeeds"),
     "jobs": ("no job took effect", "no job takes effect"),
 }
 """What an episode saw refused -> the words of the finding, and the message of its signature."""
@@ -137,7 +138,7 @@ class Rejoin:
                 f"{words.format(name)} for {self._limit_s:.0f} s, with no fault in force; "
                 f"the last error: {error}"
             )
-            more = {"message": message, "stays_down": True}
+            more = {"message": message.format(name), "stays_down": True}
             yield episode, name if kind == "node" else "", what, more
 
 

@@ -1,0 +1,60 @@
+"""What the time of a system's run went into, for advice about the budget. Pure."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Final
+
+SPENT: Final = "spent_ms"
+"""The fact of a run in real time that has the milliseconds of each activity."""
+
+FIRST_START: Final = "the start of the nodes"
+LOAD: Final = "load and faults"
+RECOVERIES: Final = "waits for restarts and failovers"
+BACKLOG: Final = "waits for earlier work"
+ENDING: Final = "the last reads"
+LATE_EFFECTS: Final = "the watch for late effects"
+
+_REMEDIES: Final = {
+    LOAD: "a lower --time-limit",
+    BACKLOG: "a lower --rate or a shorter lease",
+    LATE_EFFECTS: "a short lease with its settle_s",
+}
+
+
+class TimeSpent:
+    """A run does one thing at a time, and begins with its load."""
+
+    def __init__(self) -> None:
+        self._total_ns: Counter[str] = Counter()
+        self._activity, self._since_ns = LOAD, 0
+
+    def turn_to(self, activity: str, now_ns: int) -> None:
+        """Count the time from now on for `activity`."""
+        self._total_ns[self._activity] += now_ns - self._since_ns
+        self._activity, self._since_ns = activity, now_ns
+
+    @contextmanager
+    def on(self, activity: str, now_ns: Callable[[], int]) -> Iterator[None]:
+        """Count the time of the block for `activity`."""
+        before = self._activity
+        self.turn_to(activity, now_ns())
+        try:
+            yield
+        finally:
+            self.turn_to(before, now_ns())
+
+    def totals_ms(self, first_start_ns: int, now_ns: int) -> dict[str, int]:
+        """Return the fact `SPENT`."""
+        self.turn_to(self._activity, now_ns)
+        totals_ns = {FIRST_START: first_start_ns, **self._total_ns}
+        return {activity: time_ns // 1_000_000 for activity, time_ns in totals_ns.items()}
+
+
+def longest_words(spent: Mapping[str, float]) -> str:
+    """Say which activity took longest, and what would shorten it; ``""`` if that is not known."""
+    if not any(spent.values()):
+        return ""
+    longest = max(spent, key=spent.__getitem__)
+    words = f"{100 * spent[longest] / sum(spent.values()):.0f} % of the time went into {longest}"
+    return f"{words}; {_REMEDIES[longest]} shortens that" if longest in _REMEDIES else words

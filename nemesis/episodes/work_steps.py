@@ -1,0 +1,98 @@
+"""The steps of episodes that make an application busy, and wait for its work in the background."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from cluster.worlds.run_signals import signals_of
+from cluster.worlds.time_spent import BACKLOG
+from cluster.worlds.world import World
+from harness.generator import SECOND_NS
+from nemesis.episodes.course import Course
+from nemesis.episodes.waits import Clients, wait_until
+
+BURST_GAP_NS: Final = SECOND_NS // 500
+POLL_GAP_NS: Final = SECOND_NS // 40
+"""The time between two operations of a burst, and between reads that look for the start of work."""
+STEP_NS: Final = 2 * SECOND_NS
+"""The longest burst, and the longest wait for work to begin."""
+WRITING_NS: Final = SECOND_NS
+"""After so long a wait for earlier work, clients only read. New work would hide that it stands
+still, and a slow worker would never catch up.
+"""
+
+
+class WorkSteps:
+    """Has a method for each of these verbs."""
+
+    def __init__(self, world: World, clients: Clients, course: Course) -> None:
+        self._world, self._clients, self._course = world, clients, course
+        self._signals = signals_of(world)
+
+    async def burst(self, count: str) -> None:
+        """Let clients go as fast as they can, until so many operations have succeeded."""
+        clients = self._clients
+        clients.count_from(self._world.now_ns())
+
+        def is_over() -> bool:
+            return clients.writes + clients.reads >= int(count)
+
+        with self._pace(BURST_GAP_NS):
+            await wait_until(self._world, is_over, STEP_NS, 2 * BURST_GAP_NS)
+        self._course.saw(f"a burst of {clients.writes + clients.reads} operations", "bursts")
+
+    async def await_busy(self) -> None:
+        """Wait until the answers show that the backlog is being worked on."""
+        with self._waiting(), self._pace(POLL_GAP_NS):
+            self._only_read()
+            await wait_until(self._world, lambda: self._changes() or self._is_done(), STEP_NS)
+
+    async def earlier_work_is_done(self) -> bool:
+        """Wait for the work that is acknowledged by now, as long as it makes progress."""
+        world, signals = self._world, self._signals
+        end_ns = world.now_ns() + max(signals.recovery_ns, signals.standstill_ns)
+        with self._waiting(), signals.spent.on(BACKLOG, world.now_ns):
+            await wait_until(world, self._is_done, WRITING_NS)
+            self._only_read()
+            while not self._is_done() and world.now_ns() < end_ns and await self._makes_progress():
+                pass
+            # The load of a shrunk run may have no reads left.
+            return self._is_done() or not any(one.answers for one in signals.backlogs)
+
+    async def _makes_progress(self) -> bool:
+        before = self._changes()
+
+        def has_changed() -> bool:
+            return self._changes() > before or self._is_done()
+
+        return await wait_until(self._world, has_changed, self._signals.standstill_ns)
+
+    def _changes(self) -> int:
+        return sum(one.changes for one in self._signals.backlogs)
+
+    def _is_done(self) -> bool:
+        return self._signals.has_failed or all(one.is_done() for one in self._signals.backlogs)
+
+    def _only_read(self) -> None:
+        for backlog in self._signals.backlogs:
+            backlog.only_reads = True
+
+    @contextmanager
+    def _waiting(self) -> Iterator[None]:
+        for backlog in self._signals.backlogs:
+            backlog.begin_wait(self._world.now_ns())
+        try:
+            yield
+        finally:
+            for backlog in self._signals.backlogs:
+                backlog.end_wait()
+
+    @contextmanager
+    def _pace(self, gap_ns: int) -> Iterator[None]:
+        self._signals.gap_ns = gap_ns
+        try:
+            yield
+        finally:
+            self._signals.gap_ns = 0
