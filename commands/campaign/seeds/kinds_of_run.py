@@ -70,7 +70,6 @@ KINDS: Final = (
     # Size(share in a cluster, share on a single node, seconds, load)
     #                in real time                in simulation
     Kind(EPISODES,   Size(12, 5, 12.0, _MIXED),  Size(12, 5, 3.0, _LIGHT)),
-    Kind(EVERYDAY,   Size(12, 1, 36.0, _EVEN),   Size(12, 1, 14.0, _EVEN)),
     Kind(FULL_SPEED, Size( 1, 2,  4.0, _FULL),   Size( 1, 2, 0.5, _HEAVY)),
     Kind(DAMAGE,     Size( 9, 0, 10.0, _MEDIUM), Size( 9, 0, 6.0, _MEDIUM)),
     Kind(ONE_NODE,   Size( 2, 0, 10.0, _MEDIUM), Size( 1, 0, 3.0, _LIGHT)),
@@ -80,6 +79,7 @@ KINDS: Final = (
     Kind(MUCH_DATA,  Size( 1, 1,  8.0, _HEAVY),  Size( 1, 1, 4.0, _MEDIUM)),
     Kind(QUIET,      Size( 1, 1, 15.0, _QUIET),  Size( 1, 1, 8.0, _QUIET)),
     Kind(MESSAGES,   Size( 1, 1, 12.0, _STEADY), Size( 1, 1, 6.0, _THIN)),
+    Kind(EVERYDAY,   Size(12, 1, 36.0, _EVEN),   Size(12, 1, 14.0, _EVEN)),
     Kind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
 )
 """Of two kinds with equal shares, the upper one comes first in a search. The share of `EVERYDAY`
