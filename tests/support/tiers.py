@@ -14,12 +14,15 @@ from pathlib import Path
 
 import pytest
 from resuming import Resuming, deselect
+from scheduling import scope_of
 
 PARTS = ("bugs", "seeds", "systems", "variants", "pages", "python", "installations", "proofs")
 PROOFS = "benchmarks/proofs"
-SHARE_S = 20.0
+SHARE_S = 10.0
 """No test of a share begins later."""
 _IN_NO_SHARE = ("lengthy", "unpinned")
+_BUILD_IMAGES = ("containers", "hosts")
+"""The first test of these groups would spend the whole time of a share on its images."""
 _BEGAN_S = pytest.StashKey[float]()
 _NOTES = pytest.StashKey[list[str]]()
 """Lines for the summary that say which tests were left out."""
@@ -103,8 +106,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if not config.option.long:
         _keep_gate_and_named_tests(config, items)
     elif word := config.option.share:
-        deselect(config, items, lambda item: any(map(item.get_closest_marker, _IN_NO_SHARE)))
+        deselect(config, items, _is_in_no_share)
         items.sort(key=lambda item: hashlib.sha256(f"{word} {item.nodeid}".encode()).digest())
+
+
+def _is_in_no_share(item: pytest.Item) -> bool:
+    return any(map(item.get_closest_marker, _IN_NO_SHARE)) or scope_of(item.nodeid) in _BUILD_IMAGES
 
 
 def _keep_gate_and_named_tests(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -176,6 +176,7 @@ def test_a_pass_after_an_edit_during_the_run_is_one_of_other_code(project):
 def test_a_share_has_short_pinned_tests_and_ends_with_its_time(project):
     """It takes no notice of earlier passes."""
     time_is_over = {"after_bug": "tiers.SHARE_S = 0", "after_case[2]": "tiers.SHARE_S = 0"}
+    project.write("benchmarks/proofs/test_over_ssh.py", "def test_that_builds_an_image(): pass")
     project.run("--long")
 
     assert project.run("--long --share a", exit_code=1, fail="") == {"case[2]", "bug"}
