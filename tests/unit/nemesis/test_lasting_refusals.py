@@ -56,3 +56,25 @@ def test_one_old_failure_is_no_lasting_refusal(later, is_finding):
     asyncio.run(runner._outlast(world.refusals, [], calm_ns=0))
 
     assert runner._is_stuck() is is_finding
+
+
+@pytest.mark.parametrize("stuck", ["counter/add", "queue/enqueue", "queue/dequeue", "append/txn"])
+def test_one_stuck_workload_among_working_ones_is_no_calm(stuck):
+    """The closing crash would cure it."""
+    refusals = Refusals(by_operation=True)
+
+    def ends(f, outcome):
+        for kind in ("invoke", outcome):
+            refusals.see(Operation(process=0, type=kind, f=f, value=[["append", 1, 1]], error="no"))
+
+    ends(stuck, "ok")
+    refusals.count_from(0)
+    ends("set/add", "ok")
+    assert not refusals.all_operations_work()  # its calls may hang
+
+    ends(stuck, "info")
+    assert refusals.lasting([], 0) == {("operation", stuck): "no"}
+
+    ends(stuck, "ok")
+    assert refusals.all_operations_work()
+    assert not refusals.lasting([], 0)

@@ -57,7 +57,7 @@ def seeds(system: str, count: int, *, left_s=inf, is_long=False, **chosen: Any) 
     [
         ("etcd", "local", CLUSTER_KINDS),
         ("etcd", "sim", CLUSTER_KINDS | {"timed"}),
-        ("redis", "local", CLUSTER_KINDS - {"one node", "more nodes"}),
+        ("redis", "local", CLUSTER_KINDS - {"one node", "more nodes"} | {"everyday faults"}),
     ],
 )
 def test_twenty_seeds_have_every_kind_of_run(system: str, world: str, kinds: set[str]) -> None:
@@ -305,23 +305,21 @@ def test_a_rate_that_the_user_chose_also_holds_in_waits() -> None:
     assert (drawn.drawn.waiting_rate, given.drawn.waiting_rate, given.rate) == (50, 0, 900)
 
 
-@pytest.mark.parametrize(("world", "first"), [("local", "messages"), ("docker", "episodes")])
-def test_an_application_mostly_crashes_at_messages(world: str, first: str) -> None:
-    """That needs a world which can see them. Other kinds of run still come early."""
+@pytest.mark.parametrize("world", ["local", "docker"])
+def test_after_its_list_an_application_gets_episodes_and_random_everyday_faults(world: str) -> None:
+    """These come in other combinations than on the list."""
     system = Path(__file__).parents[2] / "support" / "messaging" / "with_worker.py"
 
-    kinds = [one.kind for one in seeds(str(system), 20, world=world)]
+    drawn = seeds(str(system), 20, world=world)
 
-    assert kinds[0] == first
-    assert kinds.count(first) > 10
-    assert "episodes" in kinds[:2]
+    assert {one.kind for one in drawn[:3]} >= {"episodes", "everyday faults"}
+    assert len({one.drawn.entries for one in drawn}) > 5
 
 
-def test_jobs_begin_with_crashes_at_messages_under_a_light_load() -> None:
+def test_jobs_get_their_crashes_at_messages_under_a_light_load() -> None:
     """A backlog would use up the budget."""
     system = Path(__file__).parents[3] / "examples/applications/outbox/system.py"
 
-    drawn = seeds(str(system), 12, is_long=True, workload="jobs")
+    drawn = seeds(str(system), 30, is_long=True, workload="jobs")
 
-    assert drawn[0].kind == "messages"
-    assert max(one.rate for one in drawn if one.kind == "messages") <= 20
+    assert max(one.rate for one in drawn if one.kind in ("messages", "everyday faults")) <= 20
