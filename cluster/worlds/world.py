@@ -19,7 +19,7 @@ import msgspec
 from cluster.ledger import LedgerRecord
 from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Event
-from cluster.worlds.message_points import MessageKind, MessagePoint
+from cluster.worlds.message_points import Message, MessagePoint
 
 __all__ = [
     "ClientFaults",
@@ -431,7 +431,7 @@ class MessageCrashes(Protocol):
     if this machine cannot show messages.
     """
 
-    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[MessageKind]:
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[Message]:
         """Return what `nodes` send during the next `time_ns`."""
 
     async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:

@@ -1,90 +1,146 @@
-"""Learn which kinds of message nodes send, and choose one at which to crash them. Pure.
+"""Name the kinds of message in a sample, and order them by what a crash there promises. Pure."""
 
-Each kind gets its turn, however rare it is. A crash at a random message would mostly hit heartbeats
-and polls.
-"""
-
+import re
 from collections import Counter
-from collections.abc import Sequence
-from statistics import median_low
-from typing import Final
+from collections.abc import Iterable, Sequence
+from enum import IntEnum
+from typing import Final, NamedTuple
 
-from cluster.worlds.message_points import MessageKind, MessagePoint
-from cluster.worlds.tape import Stream
+from cluster.worlds.message_points import STATEMENT, Message, MessagePoint
+from nemesis.episodes.message_groups import BEGINNING_WORDS, Group, groups_in
 
-TURNS_MAX: Final = 3
-"""A frequent kind gets up to so many turns for each one of the others. It may stand for several
-steps that look alike, as prepared statements do.
-"""
-NUMBER_MAX: Final = 20
-"""A crash comes at one of the next messages of its kind. The very first ones would all belong to
-the start of a node that has just crashed.
-"""
 SAMPLE_MIN, SAMPLE_ENOUGH = 40, 200
 SIGHTINGS: Final = 4
 """Between these sizes, a sample must have so many messages for each different one."""
+NAME_WORDS: Final = 3
+
+_ROUTINE: Final = re.compile(
+    r"CLIENT|AUTH|SCRAM|(?i:p[io]ng|hello|handshake|heartbeat|keepalive|healthz?|ismaster)"
+)
+_READ: Final = re.compile(
+    r"[hlmsxz]?(get(all)?|read|(rev)?range(byscore)?|scan|len|card|exists|(is)?members?|pos|score)"
+    r"|select|show|find|head|list|watch|ttl|info",
+    re.IGNORECASE,
+)
+"""On the wire, the read of one job looks like its change, and so does a ping with a time in it."""
 
 
-def is_enough(sample: Sequence[MessageKind]) -> bool:
+class Promise(IntEnum):
+    """What messages seem to do; the best place for a crash comes first."""
+
+    WORK = 0
+    """The requests differ, as they do if each is about another job."""
+    TAKING = 1
+    """The same request gets different answers, as one does that takes the next job."""
+    RARE = 2
+    """A few messages that are of no other kind. The wait for another may be in vain."""
+    READ = 3
+    IDLE = 4
+    """Nothing was seen to differ."""
+    ROUTINE = 5
+    """Handshakes and pings."""
+
+
+class Kind(NamedTuple):
+    """A kind of message. Its `name` is the same in other runs, and `point` is on its usual side."""
+
+    name: str
+    point: MessagePoint
+    sightings: int
+    words: tuple[str, ...] = ()
+    promise: Promise = Promise.WORK
+    variant: int = 0
+    """How many kinds with the same beginning come before it."""
+
+
+def is_enough(sample: Sequence[Message], least: int = SAMPLE_MIN) -> bool:
     """Return whether most kinds have come again. One that was seen once would pass for data."""
-    return len(sample) >= min(SAMPLE_ENOUGH, max(SAMPLE_MIN, SIGHTINGS * len({*sample})))
+    different = {
+        (one.receiver, one.is_answer, one.request[:NAME_WORDS] or one.words) for one in sample
+    }
+    return len(sample) >= min(SAMPLE_ENOUGH, max(least, SIGHTINGS * len(different)))
 
 
-def kinds_in(sample: Sequence[MessageKind]) -> Counter[MessageKind]:
-    """Count messages by the longest beginning that they share with another one.
+def calls_statement(point: MessagePoint) -> bool:
+    """Return whether it names a prepared statement, which lasts no longer than its connection."""
+    return any(word.startswith(STATEMENT) for word in point.further)
 
-    Further words are data, or the noise of encryption, and would not come again.
+
+def kinds_in(sample: Sequence[Message]) -> list[Kind]:
+    """Return the kinds, the most promising first. No message of the sample is of two kinds."""
+    kinds = [*map(_kind_of, groups_in(sample))]
+    # The bookkeeping of a library has many kinds about one object, such as the prefix of its keys.
+    # What the application itself does is less well tested.
+    objects = Counter(word for kind in kinds for word in kind.words[1:NAME_WORDS])
+
+    def relatives(kind: Kind) -> int:
+        return max((objects[word] for word in kind.words[1:NAME_WORDS]), default=1)
+
+    kinds.sort(key=lambda kind: (kind.promise, relatives(kind)))
+    return sorted(
+        _numbered(kinds),
+        key=lambda kind: (
+            kind.promise is Promise.ROUTINE,
+            kind.promise >= Promise.RARE,
+            kind.variant,
+        ),
+    )
+
+
+def _numbered(kinds: Iterable[Kind]) -> Iterable[Kind]:
+    """Count the variants of each beginning, and make equal names different."""
+    beginnings: Counter[tuple[str, ...]] = Counter()
+    names: Counter[str] = Counter()
+    for kind in kinds:
+        beginning = (kind.point.receiver, *kind.words[:BEGINNING_WORDS])
+        names[kind.name] += 1
+        name = kind.name if names[kind.name] == 1 else f"{kind.name} {names[kind.name]}"
+        yield kind._replace(name=name, variant=beginnings[beginning])
+        beginnings[beginning] += 1
+
+
+def _kind_of(group: Group) -> Kind:
+    point = group.point
+    words = tuple(dict.fromkeys([*group.shared[:NAME_WORDS], *group.telling]))
+    if calls_statement(point):  # its answers end with what it has done
+        verbs = Counter(word for one in group.messages for word in one.answer if word.isupper())
+        words = (*(verb for verb, _ in verbs.most_common(1)), "statement")
+    name = f"{'to' if point.after else 'answers'} {point.receiver}: {' '.join(words) or 'other'}"
+    return Kind(name, point, len(group.messages), words, _promise_of(group, words))
+
+
+def _promise_of(group: Group, words: tuple[str, ...]) -> Promise:
+    if group.has_ceased or any(map(_ROUTINE.fullmatch, [*words[:1], *group.telling])):
+        return Promise.ROUTINE
+    requests = {message.request_checksum for message in group.messages} - {0}
+    answers = {message.answer_checksum for message in group.messages} - {0}
+    if len(requests) <= 1 and len(answers) <= 1:
+        return Promise.IDLE
+    if not words and len(group.messages) < SIGHTINGS:
+        return Promise.RARE
+    if any(map(_READ.fullmatch, [*words[:1], *group.telling[:1]])):
+        return Promise.READ
+    return Promise.WORK if len(requests) > 1 else Promise.TAKING
+
+
+def kinds_by_beginning(sample: Sequence[Message]) -> list[Kind]:
+    """Return the kinds of runs before `harness.scenario.EVERYDAY_RULES`: a message is known by the
+    longest beginning that it shares with another one.
     """
 
-    def beginnings(message: MessageKind) -> list[MessageKind]:
+    def beginnings(message: Message) -> list[MessagePoint]:
         sizes = range(len(message.words), -1, -1)
-        return [message._replace(words=message.words[:size]) for size in sizes]
+        after = not message.is_answer
+        return [MessagePoint(message.receiver, message.words[:size], after) for size in sizes]
 
-    shared = Counter(kind for message in sample for kind in beginnings(message))
-    kinds = Counter(
-        next(kind for kind in beginnings(message) if shared[kind] > 1 or not kind.words)
+    shared = Counter(point for message in sample for point in beginnings(message))
+    points = Counter(
+        next(point for point in beginnings(message) if shared[point] > 1 or not point.words)
         for message in sample
     )
     # A single message shares its beginning with a longer kind, at which its crash would come.
-    return Counter({kind: count for kind, count in kinds.items() if count > 1 or not kind.words})
-
-
-class LearnedMessages:
-    """What the nodes of one service were last seen to send, and where they have crashed."""
-
-    def __init__(self) -> None:
-        self._kinds: Counter[MessageKind] = Counter()
-        self._tried: Counter[MessageKind] = Counter()
-        self._has_usual_side: dict[int, bool] = {}
-        """For the first turn of all kinds, their second, and so on."""
-
-    def see(self, sample: Sequence[MessageKind]) -> None:
-        """Replace the last sample: roles may have changed since."""
-        self._kinds = kinds_in(sample)
-
-    def untried(self) -> int:
-        """Return how many kinds have had no turn. They are chosen next."""
-        return len(self._kinds.keys() - self._tried.keys())
-
-    def choose(self, draw: Stream) -> tuple[MessagePoint, int] | None:
-        """Draw a crash point and the number of its message; None if nothing was sent.
-
-        Three of four crashes come before an answer, or after any other message. Then work is done
-        of which the side that asked for it never learns. The side is drawn once for a round of all
-        kinds: crashes before one message and after the next would leave out the time between them.
-        """
-        if not self._kinds:
-            return None
-        usual = median_low(self._kinds.values())
-
-        def next_turn(kind: MessageKind) -> tuple[bool, float]:
-            turns = min(TURNS_MAX, max(1, self._kinds[kind] // usual))
-            return kind in self._tried, (self._tried[kind] + draw.fraction()) / turns
-
-        kind = min(self._kinds, key=next_turn)
-        self._tried[kind] += 1
-        is_usual = self._has_usual_side.setdefault(self._tried[kind], draw.below(4) > 0)
-        after = kind.is_answer != is_usual
-        # The wait may be no longer than the sample was, and the node must first start again.
-        number = 1 + draw.below(min(NUMBER_MAX, 1 + self._kinds[kind] // 2))
-        return MessagePoint(kind.receiver, kind.words, after), number
+    return [
+        Kind(repr(point), point, count)
+        for point, count in points.items()
+        if count > 1 or not point.words
+    ]

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, cast
 
+from cluster.node_names import by_service, service_of
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.message_points import MessageKind, MessagePoint
-from cluster.worlds.run_signals import outage
+from cluster.worlds.message_points import Message, MessagePoint
+from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import (
     MessageCrashes,
@@ -15,15 +17,27 @@ from cluster.worlds.world import (
 )
 from harness.checkers.run.message_crashes import AT_MESSAGES
 from harness.generator import SECOND_NS
+from harness.scenario import EVERYDAY_RULES
 from nemesis.episodes.course import Course
 from nemesis.episodes.faults import MS_NS, Faults
-from nemesis.episodes.message_kinds import SAMPLE_MIN, LearnedMessages, is_enough
+from nemesis.episodes.message_kinds import (
+    SAMPLE_MIN,
+    Kind,
+    Promise,
+    calls_statement,
+    is_enough,
+    kinds_by_beginning,
+    kinds_in,
+)
+from nemesis.episodes.message_turns import KINDS_MAX, LearnedMessages, SingleTurns, early_number
 
 SAMPLE_NS: Final = 500 * MS_NS
 """Messages are watched for this long, and again while too few were seen."""
 GLANCE_NS: Final = 50 * MS_NS
 """The same where one message is enough."""
-OTHER_MESSAGES_MAX: Final = 20
+LONG_SAMPLE_NS: Final = SECOND_NS
+"""The same for answers, which may block, and for a sample that must last for a whole run."""
+LONG_SAMPLE_MIN: Final = 16
 FIRST_MESSAGE_NS: Final = 15 * SECOND_NS
 """How long a node that was started again may take to send something."""
 
@@ -36,21 +50,46 @@ class MessageSteps:
         self._work_ns = work_ns
         self._messages = LearnedMessages()
         self._has_messages = False
+        self._turns = SingleTurns()
+        self._kinds: dict[str, list[Kind]] = {}
+        """Service -> its kinds for single turns, once it was watched."""
+
+    def skip(self, names: Iterable[str]) -> None:
+        """Note that these kinds have had their turn at `crash_at_next_message`, in another run."""
+        self._turns.skip(names)
 
     async def watch_messages(self, nodes: list[str]) -> None:
         """Learn which messages the nodes send, if this machine can show them."""
+        sample = await self._sample(nodes, SAMPLE_NS, SAMPLE_MIN)
+        self._messages.see(kinds_in(sample) if self._reads_all() else kinds_by_beginning(sample))
+        self._has_messages = bool(sample)
+
+    def _reads_all(self) -> bool:
+        """Return whether the rules of this run know more of a message than its beginning."""
+        return signals_of(self._world).rules >= EVERYDAY_RULES
+
+    async def _sample(self, nodes: list[str], time_ns: int, least: int) -> list[Message]:
+        """Watch for `time_ns` at a time, until the sample is enough; see `is_enough`."""
         world = cast("MessageCrashes", self._world)
-        sample: list[MessageKind] = []
+        sample: list[Message] = []
         end_ns = self._world.now_ns() + self._work_ns
+        may_prolong = self._reads_all()
         try:
-            while not is_enough(sample) and self._world.now_ns() < end_ns:
-                sample += await world.sample_messages(nodes, SAMPLE_NS)
+            while self._world.now_ns() < end_ns:
+                seen = await world.sample_messages(nodes, time_ns)
+                sample += seen if self._reads_all() else [one._replace(request=()) for one in seen]
                 if len(sample) >= SAMPLE_MIN and not self._faults.elsewhere:
                     break  # only a service among others gets a crash for every kind
+                if may_prolong and all(one.is_answer for one in sample):
+                    may_prolong, time_ns = False, LONG_SAMPLE_NS
+                elif is_enough(sample, least):
+                    break
         except WorldFailed as failure:
-            self._course.saw(f"no message can be seen: {failure}", "messages not watched")
-        self._messages.see(sample)
-        self._has_messages = bool(sample)
+            self._note_unseen(failure)
+        return sample
+
+    def _note_unseen(self, failure: WorldFailed) -> None:
+        self._course.saw(f"no message can be seen: {failure}", "messages not watched")
 
     async def await_messages(self, nodes: list[str]) -> None:
         """Wait until nodes whose messages were learned send again."""
@@ -77,24 +116,89 @@ class MessageSteps:
             self._course.record(how, nodes[0])
             await self._faults.stop(nodes[:1], how)
             return
-        point, number = chosen
+        await self._crash_exactly(role, nodes, how, *chosen)
+
+    async def crash_at_next_message(self, nodes: list[str], how: MomentStrike, seed: str) -> None:
+        """Crash a node at the most promising kind of message that has had no turn, if there is
+        one; the episode is repeated with that message.
+        """
+        role = self._course.take_back()
+        names = self._course.done.setdefault("messages", [])
+        waiting = await self._waiting_kinds(nodes) if nodes else []
+        left = sum(kind.promise is not Promise.ROUTINE for kind in waiting[1:])
+        self._course.done["messages_left"] = left
+        if waiting:
+            kind = waiting[0]
+            names.append(kind.name)
+            self.skip([kind.name])
+            number = early_number(kind, Stream("message", int(seed)))
+            await self._crash_exactly(role, nodes, how, kind.point, number)
+
+    async def _waiting_kinds(self, nodes: list[str]) -> list[Kind]:
+        """Return the kinds that have had no turn, as soon as the nodes send something."""
+        service = service_of(nodes[0])
+        is_learned = service in self._kinds
+        waiting = self._turns.waiting(service, self._kinds.setdefault(service, []))
+        if is_learned and not waiting:
+            return []
+        try:
+            if not await outage(self._world, self._sends_in_time(nodes)):
+                self._course.saw("no message was sent")
+                return waiting
+        except WorldFailed as failure:
+            self._note_unseen(failure)
+            return []
+        if not is_learned or calls_statement(waiting[0].point):
+            await self._learn(service, nodes)
+        return self._turns.waiting(service, self._kinds[service])
+
+    async def _learn(self, service: str, nodes: list[str]) -> None:
+        """Learn the kinds for single turns, for which all nodes of a service are one receiver."""
+        services = {node: service_of(node) for node in self._world.nodes}
+        sample = [
+            message._replace(receiver=services.get(message.receiver, message.receiver))
+            for message in await self._sample(nodes, LONG_SAMPLE_NS, LONG_SAMPLE_MIN)
+        ]
+        if sample:
+            self._kinds[service] = kinds_in(sample)
+
+    async def _crash_exactly(
+        self, role: str, nodes: list[str], how: MomentStrike, point: MessagePoint, number: int
+    ) -> None:
         side = "after" if point.after else "before"
-        step = [side, point.receiver, " ".join(point.words), str(number)]
+        members = self._members_of(point.receiver)
+        receiver = members[0] if len(members) == 1 else point.receiver
+        step = [side, receiver, " ".join(point.words), str(number)]
+        step += [" ".join(point.further), " ".join(point.request)]
+        while not step[-1]:
+            step.pop()
         self._course.record("crash-at-send", role, how, *step)
         await self.crash_at_send(nodes, how, *step)
+
+    def _members_of(self, receiver: str) -> tuple[str, ...]:
+        """Return the nodes of a receiver that is a service."""
+        nodes = self._world.nodes
+        return () if receiver in nodes else tuple(by_service(nodes).get(receiver, ()))
 
     async def crash_at_other_messages(self, _nodes: list[str], how: str, seed: str) -> None:
         """Replace this step with a restart and a crash for each kind that has had no turn."""
         role = self._course.take_back()
-        for turn in range(min(OTHER_MESSAGES_MAX, self._messages.untried())):
+        for turn in range(min(KINDS_MAX, self._messages.untried())):
             crash = f"crash-at-message {role} {how} {int(seed) + turn}"
             steps = [f"restore {role}", "await-writes 1", f"await-messages {role}", crash]
             self._course.coming.extendleft(reversed(steps))
 
     async def crash_at_send(self, nodes: list[str], how: MomentStrike, *step: str) -> None:
         """Wait until one of the nodes sends such a message, and crash it there."""
-        side, receiver, words, number = step
-        point = MessagePoint(receiver, tuple(words.split()), after=side == "after")
+        side, receiver, words, number, further, request, *_ = (*step, "", "")
+        point = MessagePoint(
+            receiver,
+            tuple(words.split()),
+            after=side == "after",
+            further=tuple(further.split()),
+            request=tuple(request.split()),
+            members=self._members_of(receiver),
+        )
         moment = Moment("send", how, int(number), message=point)
         node = await cast("MessageCrashes", self._world).strike_at(nodes, moment, self._work_ns)
         if not node:

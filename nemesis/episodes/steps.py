@@ -12,7 +12,8 @@ from typing import Any, Final, get_args
 
 import msgspec
 
-from cluster.worlds.message_points import ANYBODY, CLIENTS, WORDS_MAX
+from cluster.node_names import by_service
+from cluster.worlds.message_points import ANYBODY, CLIENTS, STATEMENT, WITHOUT, WORDS_MAX
 from cluster.worlds.world import DiskOperation
 from harness.errors import UserMistake
 from harness.list_shrinking import shorter_lists
@@ -91,7 +92,12 @@ VERBS: Final = {
     "await-messages": Verb(("ROLE",), "message-crashes"),
     "crash-at-message": Verb(("ROLE", "HOW", "NUMBER"), "message-crashes"),
     "crash-at-other-messages": Verb(("ROLE", "HOW", "NUMBER"), "message-crashes"),
-    "crash-at-send": Verb(("ROLE", "HOW", "SIDE", "RECEIVER", "WORDS", "COUNT"), "message-crashes"),
+    "crash-at-next-message": Verb(("ROLE", "HOW", "NUMBER"), "message-crashes"),
+    "crash-at-send": Verb(
+        ("ROLE", "HOW", "SIDE", "RECEIVER", "WORDS", "COUNT", "FURTHER", "REQUEST"),
+        "message-crashes",
+        optional=2,
+    ),
     "change": Verb(("ROLE", "CHANGE"), "membership"),
     "hand-over": Verb(("ROLE",), "membership"),
     "damage-log": Verb(("ROLE", "NUMBER"), "disk-dump"),
@@ -117,6 +123,7 @@ _WORDS: Final[dict[str, Sequence[str]]] = {
     "SIDE": ("before", "after"),
     "OPERATION": get_args(DiskOperation),
 }
+_CONDITIONS: Final = re.compile(rf"({WITHOUT}?([A-Za-z]{{2,}}|{STATEMENT}\w+)( |$))*")
 
 
 def check_steps(value: Mapping[str, Any], nodes: Sequence[str]) -> None:
@@ -146,9 +153,11 @@ def _check_argument(where: str, kind: str, word: str, nodes: Sequence[str]) -> N
     elif kind in _WORDS:
         check_word(f"{where} the word", word, _WORDS[kind])
     elif kind == "RECEIVER":
-        check_word(f"{where} the receiver", word, [*nodes, CLIENTS, ANYBODY])
+        check_word(f"{where} the receiver", word, [*nodes, *by_service(nodes), CLIENTS, ANYBODY])
     elif kind == "WORDS" and not re.fullmatch(rf"([A-Za-z]{{2,}}( |$)){{0,{WORDS_MAX}}}", word):
         raise UserMistake(f"{where} write up to {WORDS_MAX} words, each of two letters or more")
+    elif kind in ("FURTHER", "REQUEST") and not _CONDITIONS.fullmatch(word):
+        raise UserMistake(f"{where} write words of two letters or more, as in 'commit -prepare'")
     elif kind == "COUNT" and not word.strip("0"):
         raise UserMistake(f"{where} messages are counted from 1")
     elif kind in ("NUMBER", "OFFSET", "COUNT"):

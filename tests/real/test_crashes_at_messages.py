@@ -27,8 +27,8 @@ def run(store, system, mistake, **fields):
     )
 
 
-def episode(step):
-    value = {"steps": [step, "sleep 500", "await-calm"]}  # TCP would send again within this time
+def episode(*steps):
+    value = {"steps": [*steps, "sleep 500", "await-calm"]}  # TCP would send again in this time
     return [{"f": "episode", "when": {"kind": "at", "time_s": 0.2}, "value": value}]
 
 
@@ -60,6 +60,36 @@ def test_a_crash_before_an_answer_leaves_the_work_done(tmp_path, world):
     last_read = [one for one in history if (one.f, one.type) == ("read", "ok")][-1]
     assert result.valid is True
     assert unanswered & {*last_read.value}
+
+
+@pytest.mark.long("variants", gate=["applies again-sim"])
+@pytest.mark.parametrize("world", ["sim", "local"])
+@pytest.mark.parametrize("mistake", ["applies again", "none"])
+def test_the_first_single_crashes_come_at_the_work_among_heartbeats(tmp_path, world, mistake):
+    """Each is recorded as an exact step, and by the name of its kind."""
+    crash = "crash-at-next-message worker-1 kill 1"
+    faults = episode(crash, "restore worker-1", crash)
+
+    result = run(tmp_path, "with_worker.py", mistake, world=world, faults=faults)
+
+    history = RunFolder(result.folder).read_history().operations
+    done = next(one.value for one in history if one.f == "episode" and "messages" in one.value)
+    assert result.valid is (mistake == "none")
+    assert done["messages"] == ["worker to store: acknowledge", "worker to store: apply"]
+    assert done["messages_left"] >= 1
+    assert done["steps"][2] == "crash-at-send worker-1 kill after store-1 apply 1"
+
+
+@pytest.mark.long("variants", gate=["add-1-sim"])
+@pytest.mark.parametrize("world", ["sim", "local"])
+@pytest.mark.parametrize(("asked", "crashes"), [("add", 1), ("elements", 0)])
+def test_an_answer_is_awaited_by_its_request(tmp_path, world, asked, crashes):
+    """Only an add is answered with null."""
+    faults = episode(f"crash-at-send n1 kill before clients null 1 '' {asked}")
+
+    result = run(tmp_path, "two_phases.py", "none", world=world, faults=faults)
+
+    assert result.data["facts"]["episodes"].get("crashes at messages", 0) == crashes
 
 
 @pytest.mark.long("variants")

@@ -17,7 +17,7 @@ from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.systems.system import System
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.disks.data_directories import DataDirectories
-from cluster.worlds.message_points import MessageKind, MessageWatch
+from cluster.worlds.message_points import Message, MessageWatch
 from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
@@ -139,7 +139,7 @@ class HostFaults(NodeProcesses):
 
     # -- crashes at messages -----------------------------------------------------------------------
 
-    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[MessageKind]:
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[Message]:
         """See `MessageCrashes`."""
         gate = cast("Any", self._hosts).gate
         await asyncio.to_thread(gate.prepare, nodes)

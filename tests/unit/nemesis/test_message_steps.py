@@ -4,20 +4,25 @@ from collections import Counter
 
 import pytest
 
-from cluster.worlds.message_points import MessageKind, MessagePoint, MessageWatch, words_of
+from cluster.worlds.message_points import Message, MessagePoint, MessageWatch, words_of
 from cluster.worlds.tape import Stream
 from harness.errors import UserMistake
-from nemesis.episodes.message_kinds import LearnedMessages, is_enough, kinds_in
+from nemesis.episodes.message_kinds import is_enough, kinds_by_beginning, kinds_in
+from nemesis.episodes.message_turns import LearnedMessages
 from nemesis.episodes.steps import check_steps
 
 
 def sent(text, *, is_answer=False):
-    return MessageKind("n2", tuple(text.split()), is_answer)
+    return Message("n2", tuple(text.split()), is_answer, content=tuple(text.split()))
+
+
+def beginnings(sample):
+    return {" ".join(kind.point.words): kind.sightings for kind in kinds_by_beginning(sample)}
 
 
 def chosen(sample, count):
     learned = LearnedMessages()
-    learned.see(sample)
+    learned.see(kinds_in(sample))
     return [learned.choose(Stream("message", seed))[0] for seed in range(count)]
 
 
@@ -38,12 +43,12 @@ def test_words_that_do_not_come_again_are_no_part_of_a_kind():
     """Encrypted messages to one receiver are all of one kind."""
     sample = [*map(sent, ["put alice", "put bob", "xQ zz", "Lm"])]
 
-    assert kinds_in(sample) == {sent("put"): 2, sent(""): 2}
+    assert beginnings(sample) == {"put": 2, "": 2}
 
 
 def test_an_id_that_looks_like_a_word_makes_no_further_kind():
     """It would cost a crash."""
-    assert kinds_in([sent("job done")] * 3 + [sent("job fade done")]) == {sent("job done"): 3}
+    assert beginnings([sent("job done")] * 3 + [sent("job fade done")]) == {"job done": 3}
 
 
 def test_a_rare_message_gets_its_turn_among_heartbeats():
@@ -71,6 +76,7 @@ def test_the_first_round_has_each_kind_once_and_all_on_one_side():
 
     assert len({point.words for point in points}) == 21
     assert len({point.after for point in points}) == 1
+    assert points[-1].words == ("ping",)
 
 
 @pytest.mark.parametrize(
@@ -98,6 +104,8 @@ def test_each_node_counts_its_own_messages_and_only_one_is_struck():
         ("after n9 put 1", "the receiver 'n9' is unknown"),
         ("after n1 'put k1' 1", "two letters or more"),
         ("after n1 put 0", "counted from 1"),
+        ("after n1 put 1 k1", "commit -prepare"),
+        ("after system put 1 -get -", "commit -prepare"),
     ],
 )
 def test_a_message_that_can_never_come_is_refused(words, message):

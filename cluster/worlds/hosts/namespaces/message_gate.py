@@ -1,7 +1,8 @@
 """Shows the messages of real nodes to a `MessageWatch`, and holds a node at its crash point.
 
-A rule in the node's network namespace hands its packets to a netfilter queue. They pass at once
-while nobody has bound that queue, so the rule stays, and ends with the namespace.
+Rules in the node's network namespace hand its packets to a netfilter queue. They pass at once
+while nobody has bound that queue, so the rules stay, and end with the namespace. Packets that
+arrive are only read, since they tell what the node answers.
 
 A kill takes a few milliseconds. So all packets from the crash point on are held until the node is
 dead: it gets no reply, and nobody hears what it sends meanwhile.
@@ -17,14 +18,17 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.namespaces.namespaces import BRIDGE_ADDRESS, DEVICE, NetworkNamespace
-from cluster.worlds.hosts.namespaces.packets import as_reset, read_packet
+from cluster.worlds.hosts.namespaces.packets import Packet, as_reset, read_packet
 from cluster.worlds.linux.programs import LocalRunner
-from cluster.worlds.message_points import ANYBODY, CLIENTS, MessageWatch
+from cluster.worlds.message_points import ANYBODY, CLIENTS, CONTENT_BYTES, MessageWatch
 from cluster.worlds.network.packet_queue_daemon import RECEIVE_BYTES, open_queue
 from cluster.worlds.network.packet_queue_netlink import QueuedPacket, read_packets, verdict
 
 _QUEUE = 1
-_RULE = f"-t mangle -A OUTPUT -o {DEVICE} -j NFQUEUE --queue-num {_QUEUE} --queue-bypass"
+_RULES = [
+    f"-t mangle -A {direction} {DEVICE} -j NFQUEUE --queue-num {_QUEUE} --queue-bypass"
+    for direction in ("OUTPUT -o", "INPUT -i")
+]
 _LAST_PACKETS_MAX = 4096
 """So many waiting packets are read before a queue closes. It drops others, and TCP resends them."""
 
@@ -41,10 +45,11 @@ class MessageGate:
         self._prepared: set[str] = set()
 
     def prepare(self, nodes: Sequence[str]) -> None:
-        """Add the rule for `nodes`, which takes some milliseconds. Raises WorldFailed."""
+        """Add the rules for `nodes`, which takes some milliseconds. Raises WorldFailed."""
         for node in nodes:
             if (namespace := self._places[node][0].path) not in self._prepared:
-                LocalRunner(namespace)(["iptables", "-w", *_RULE.split()])
+                for rule in _RULES:
+                    LocalRunner(namespace)(["iptables", "-w", *rule.split()])
                 self._prepared.add(namespace)
 
     @contextmanager
@@ -61,7 +66,7 @@ class MessageGate:
             senders = {self._places[node][0]: node for node in reversed(nodes)}
             for namespace, node in senders.items():
                 with namespace.entered():
-                    queue = _Queue(node, self._receivers, watch, on_strike)
+                    queue = _Queue(node, self._places[node][1], self._receivers, watch, on_strike)
                 queues.append(undo.enter_context(closing(queue)))
             stop, stopped = map(undo.enter_context, socket.socketpair())
             # Not in the event loop: a client that blocks it may be waiting for these packets.
@@ -85,11 +90,12 @@ def _serve(queues: Sequence[_Queue], stopped: socket.socket) -> None:
 
 
 class _Queue:
-    """The packets that one node sends."""
+    """The packets that one node sends and receives."""
 
     def __init__(
         self,
         node: str,
+        address: str,
         receivers: Mapping[str, str],
         watch: MessageWatch,
         on_strike: Callable[[], object],
@@ -99,19 +105,24 @@ class _Queue:
         except OSError as error:
             raise WorldFailed(f"the messages of {node} cannot be watched: {error}") from error
         self._node = node
+        self._address = address
         self._receivers = receivers
         self._watch = watch
         self._on_strike = on_strike
         self._held: list[QueuedPacket] = []
-        self._beginnings: dict[tuple[str, tuple[int, int]], bytes] = {}
-        """For each connection, the first packet of a long message whose end has not come."""
+        self._beginnings: dict[tuple[str, str, tuple[int, int]], bytes] = {}
+        """For each connection, the first bytes of a long message whose end has not come."""
 
     def read(self) -> None:
         """Pass the next packet on, or hold it."""
         for queued in self._receive():
-            if self._held:
+            packet = read_packet(queued.content)
+            if packet is not None and self._arrives(packet):
+                self._accept(queued)
+                self._note_arrival(packet)
+            elif self._held:
                 self._held.append(queued)
-            elif self._is_crash_point(queued):
+            elif packet is not None and self._is_crash_point(packet):
                 self._held.append(queued)
                 self._on_strike()
             else:
@@ -137,23 +148,37 @@ class _Queue:
             return [*read_packets(self.socket.recv(RECEIVE_BYTES))]
         return []
 
-    def _is_crash_point(self, queued: QueuedPacket) -> bool:
-        packet = read_packet(queued.content)
-        if packet is None:
-            return False
-        connection = (packet.target, packet.ports)
-        self._beginnings.setdefault(connection, packet.data)
-        if not packet.ends_message:
-            return False
+    def _arrives(self, packet: Packet) -> bool:
+        is_from_peer = packet.source != self._address and packet.source in self._receivers
+        return is_from_peer or packet.target == self._address
+
+    def _note_arrival(self, packet: Packet) -> None:
+        if data := self._message_ended_by(packet):
+            link = (self._receivers.get(packet.source, ANYBODY), self._node)
+            self._watch.receives(link, packet.ports, data)
+
+    def _is_crash_point(self, packet: Packet) -> bool:
+        data = self._message_ended_by(packet)
         link = (self._node, self._receivers.get(packet.target, ANYBODY))
-        return self._watch.reaches(link, packet.ports, self._beginnings.pop(connection))
+        return bool(data) and self._watch.reaches(link, packet.ports, data)
+
+    def _message_ended_by(self, packet: Packet) -> bytes:
+        """Return the first bytes of the packet's message; none if more of it is to come."""
+        connection = (packet.source, packet.target, packet.ports)
+        data = self._beginnings.pop(connection, b"")
+        if len(data) < 2 * CONTENT_BYTES:  # a secret at the limit must be whole to be masked
+            data += packet.data
+        if packet.ends_message:
+            return data
+        self._beginnings[connection] = data
+        return b""
 
     def _accept(self, queued: QueuedPacket, content: bytes = b"") -> None:
         self.socket.send(verdict(_QUEUE, queued.number, accept=True, content=content))
 
     def _suppress(self, queued: QueuedPacket) -> None:
         packet = read_packet(queued.content)
-        if packet is None:
+        if packet is None or self._arrives(packet):
             self._accept(queued)
         elif packet.is_tcp:  # the kernel would send dropped bytes again, also for a dead process
             self._accept(queued, as_reset(queued.content))

@@ -11,8 +11,9 @@ _UDP_HEADER_BYTES = 8
 
 
 class Packet(NamedTuple):
-    """A packet to the address `target`; `ports` begin with that of its sender."""
+    """A packet between two addresses; `ports` begin with that of its sender."""
 
+    source: str
     target: str
     ports: tuple[int, int]
     data: bytes
@@ -35,8 +36,9 @@ def read_packet(content: bytes) -> Packet | None:
     if not data:
         return None
     ends_message = not is_tcp or bool(body[13] & _PUSH)
+    source = socket.inet_ntoa(content[12:16])
     target = socket.inet_ntoa(content[16:20])
-    return Packet(target, struct.unpack_from("!HH", body), data, is_tcp, ends_message)
+    return Packet(source, target, struct.unpack_from("!HH", body), data, is_tcp, ends_message)
 
 
 def as_reset(content: bytes) -> bytes:

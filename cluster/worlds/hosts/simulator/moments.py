@@ -10,7 +10,7 @@ from cluster.worlds.hosts.simulator.guests import Node, Thread
 from cluster.worlds.hosts.simulator.links import Link, Links
 from cluster.worlds.hosts.simulator.network import Network
 from cluster.worlds.hosts.simulator.scheduler import Scheduler
-from cluster.worlds.message_points import MessageKind, MessagePoint, MessageWatch
+from cluster.worlds.message_points import Message, MessagePoint, MessageWatch
 from cluster.worlds.world import Moment
 
 
@@ -51,7 +51,7 @@ class ArmedMoment:
         for name in names:
             self._nodes[name].watcher = self._look_at_send
 
-    def sample(self) -> list[MessageKind]:
+    def sample(self) -> list[Message]:
         """Return the messages that were watched last."""
         return self._messages.sample
 
@@ -75,7 +75,9 @@ class ArmedMoment:
                 self._scheduler.stall(thread, 0)
 
     def _lets_pass(self, link: Link, ports: tuple[int, int], data: bytes) -> bool:
-        node = self._nodes.get(link[0])
+        node, receiver = map(self._nodes.get, link)
+        if receiver is not None and receiver.watcher is not None:
+            self._messages.receives(link, ports, data)
         if node is None or node.watcher is None or not node.processes:
             return True
         if not self._messages.reaches(link, ports, data):

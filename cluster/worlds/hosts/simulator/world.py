@@ -25,7 +25,7 @@ from cluster.worlds.hosts.simulator.departures import blame
 from cluster.worlds.hosts.simulator.fixed_world import RUN
 from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
 from cluster.worlds.hosts.simulator.links import CLIENTS
-from cluster.worlds.message_points import MessageKind
+from cluster.worlds.message_points import Message
 from cluster.worlds.real_time.event_loop import RunLoop, is_set_within
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.preparation import PREPARE_TIMEOUT_S
@@ -172,7 +172,7 @@ class SimulatedWorld(SystemWorld):
         for node in SUPERVISOR.network.hold_message(nodes):
             self._fault("hold", node)
 
-    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[MessageKind]:
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[Message]:
         """See `MessageCrashes`."""
         SUPERVISOR.moment.watch_messages(nodes)
         try:

@@ -1,0 +1,165 @@
+"""Divide a sample of messages by the words in which they differ, wherever these stand. Pure.
+
+The first word that differs divides the messages, and each part is divided again. Words that look
+like data are passed over. What no word tells apart stays together as a plain group.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from cluster.worlds.message_points import STATEMENT, WITHOUT, Message, MessagePoint
+
+BEGINNING_WORDS: Final = 2
+"""Most messages begin with a verb and its object."""
+TYPES_MAX, VARIANTS_MAX = 12, 6
+"""More words than these in one place are data: at the first division, and at later ones."""
+DIVISIONS_MAX: Final = 5
+DATA_WORDS_MAX: Final = 30
+"""So many places with data are passed over in search of a telling word."""
+LASTING_SHARE: Final = 0.25
+"""A word must come again after this share of the sample. An id is used only for a moment."""
+NOISE_SIGHTINGS: Final = 4
+"""Among words of which most are new, one must be seen so often. Noise repeats itself by chance."""
+
+
+class _Word(NamedTuple):
+    text: str
+    is_in_request: bool
+
+
+class _Seen(NamedTuple):
+    """A message at its `place` in the sample, from 0 to 1. Of its `words`, the `telling` ones may
+    make a group.
+    """
+
+    message: Message
+    place: float
+    telling: list[_Word]
+    words: frozenset[_Word]
+
+
+class _Part(NamedTuple):
+    members: list[_Seen]
+    wanted: tuple[_Word, ...] = ()
+    unwanted: tuple[_Word, ...] = ()
+
+
+class Group(NamedTuple):
+    """Of the sample, `point` matches only these `messages`. They all have the words `shared`, and
+    the `telling` ones set them apart.
+    """
+
+    point: MessagePoint
+    messages: list[Message]
+    shared: tuple[str, ...]
+    telling: tuple[str, ...]
+    has_ceased: bool
+    """They came only at the beginning of the sample, as those of a node's start do."""
+
+
+def groups_in(sample: Sequence[Message]) -> Iterator[Group]:
+    """Yield the groups. Their points lie before an answer, and after any other message."""
+    for receiver in dict.fromkeys(message.receiver for message in sample):
+        messages = [message for message in sample if message.receiver == receiver]
+        seen = [_seen(message, place / len(messages)) for place, message in enumerate(messages)]
+        for part in _divide(_Part(seen)):
+            if len(part.members) > 1 or not part.wanted:
+                yield _group(part, seen)
+
+
+def _seen(message: Message, place: float) -> _Seen:
+    own = [_Word(text, is_in_request=False) for text in message.content]
+    asked = [_Word(text, is_in_request=True) for text in message.request]
+    # The words of an answer are mostly the data that was asked for.
+    return _Seen(message, place, asked or own, frozenset(own + asked))
+
+
+def _divide(part: _Part) -> Iterator[_Part]:
+    left, unwanted = part.members, part.unwanted
+    for word in _dividing_words(part) if len(part.wanted) < DIVISIONS_MAX else []:
+        if members := [one for one in left if word in one.words]:
+            yield from _divide(_Part(members, (*part.wanted, word), unwanted))
+            left = [one for one in left if word not in one.words]
+            unwanted += (word,)
+    if left:
+        yield _Part(left, part.wanted, unwanted)
+
+
+def _shared(members: Sequence[_Seen]) -> list[_Word]:
+    return [word for word in members[0].telling if all(word in one.words for one in members)]
+
+
+def _dividing_words(part: _Part) -> list[_Word]:
+    """Return the first word of each message that is neither data nor in all of them."""
+    passed = {*_shared(part.members)}
+    is_at_verb = not passed
+    limit = VARIANTS_MAX if part.wanted else TYPES_MAX
+    for _ in range(DATA_WORDS_MAX):
+        places: dict[_Word, list[float]] = {}
+        for one in part.members:
+            if first := next((word for word in one.telling if word not in passed), None):
+                places.setdefault(first, []).append(one.place)
+        if is_at_verb:  # there may be any number of verbs, and some come only in bursts
+            data = _data_among(places, len(places), 0 if _most_last(places) else LASTING_SHARE)
+        else:
+            data = _data_among(places, limit, LASTING_SHARE)
+        if not data:
+            # A batch has the verbs of single messages in it, so it must be taken out before them.
+            anywhere = Counter(word for one in part.members for word in one.words)
+            return sorted(places, key=lambda word: (anywhere[word] > len(places[word]), word))
+        passed |= data
+    return sorted(places.keys() - passed)
+
+
+def _most_last(places: dict[_Word, list[float]]) -> bool:
+    """Return whether most messages have a lasting word here, so that this is no place for ids."""
+    lasting = sum(len(at) for at in places.values() if at[-1] - at[0] > LASTING_SHARE)
+    return 2 * lasting > sum(map(len, places.values()))
+
+
+def _data_among(places: dict[_Word, list[float]], limit: int, lasting: float) -> set[_Word]:
+    """Return the words that are data, of those that were seen at these places of the sample."""
+    total = sum(map(len, places.values()))
+    data = {word for word, at in places.items() if at[-1] - at[0] <= lasting}
+    if len(places) - len(data) > limit:
+        return data | {word for word, at in places.items() if len(at) <= 2 * total / limit}
+    if 2 * sum(len(places[word]) for word in data) > total:
+        return data | {word for word, at in places.items() if len(at) < NOISE_SIGHTINGS}
+    return data
+
+
+def _group(part: _Part, sample: Sequence[_Seen]) -> Group:
+    messages = [one.message for one in part.members]
+    # A single message does not show which of its words are data.
+    is_rare = not part.wanted and part.members[-1].place - part.members[0].place < LASTING_SHARE
+    shared = [] if is_rare else _shared(part.members)
+    wanted = [*dict.fromkeys([*shared[:BEGINNING_WORDS], *part.wanted])]
+    beginning = tuple(word.text for word in shared[:BEGINNING_WORDS] if not word.is_in_request)
+    while any(message.words[: len(beginning)] != beginning for message in messages):
+        beginning = beginning[:-1]
+    alike = [one for one in sample if one.message.words[: len(beginning)] == beginning]
+    unwanted = _needed(part.unwanted, [one for one in alike if one.words.issuperset(wanted)])
+    implied = [word for word in _shared(alike) if word.text in beginning]
+    conditions = [word for word in wanted if word not in implied]
+    conditions += [word._replace(text=WITHOUT + word.text) for word in unwanted]
+    point = MessagePoint(
+        messages[0].receiver,
+        beginning,
+        after=2 * sum(message.is_answer for message in messages) <= len(messages),
+        further=tuple(word.text for word in conditions if not word.is_in_request),
+        request=tuple(word.text for word in conditions if word.is_in_request),
+    )
+    has_ceased = len(messages) < len(sample) and part.members[-1].place < LASTING_SHARE
+    return Group(point, messages, _texts(shared), _texts(part.wanted), has_ceased)
+
+
+def _needed(unwanted: Sequence[_Word], alike: Sequence[_Seen]) -> list[_Word]:
+    """Return those of the `unwanted` words without which one of `alike` would match wrongly."""
+    firsts = {next((word for word in unwanted if word in one.words), None) for one in alike}
+    return [word for word in unwanted if word in firsts]
+
+
+def _texts(words: Sequence[_Word]) -> tuple[str, ...]:
+    """Leave out the names of statements, which mean nothing and differ between runs."""
+    return tuple(word.text for word in words if not word.text.startswith(STATEMENT))
