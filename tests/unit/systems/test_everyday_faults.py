@@ -41,7 +41,7 @@ def facts_of(*entries, **completion):
     return EpisodeFacts().check(run).facts
 
 
-def record_of(facts, seed=0, valid=True):
+def record_of(facts, seed=0, *, valid=True):
     return RunRecord(seed, valid, "", facts, 0.0)
 
 
