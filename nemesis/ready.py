@@ -145,9 +145,9 @@ class ReadyNemesis:
             served = await outage(world, until(world, cast("ReadyChecks", world).serves))
             return operation.completed("info", {"serves": served})
         spent = signals_of(world).spent
-        spent.turn_to(RECOVERIES, world.now_ns())
+        spent.turn_to(RECOVERIES)
         behind = dict(await until_ready(world))
-        spent.turn_to(ENDING, world.now_ns())
+        spent.turn_to(ENDING)
         lost = behind.keys() - broken_at(world.trace())
         self._caught_up(is_majority(lost, world.nodes))
         return operation.completed("info", {"behind": behind})

@@ -53,7 +53,7 @@ from harness.history.operation import (
 )
 from harness.runner.test import Workload
 from harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
-from harness.scenario import NEWEST_RULES
+from harness.scenario import EVERYDAY_RULES, NEWEST_RULES
 from workloads import bank, jobs, watch
 from workloads.acknowledged import Acknowledged
 from workloads.client_calls import (
@@ -413,7 +413,8 @@ def _as_promise(
 ) -> Workload:
     """Return `workload` with the load, the ending and the checkers of a `reprise.Promise`."""
     load = Load(definition)
-    if clients.signals and any(rule.is_eventual for rule in definition.rules):
+    is_eventual = any(rule.is_eventual for rule in definition.rules)
+    if clients.signals and is_eventual and clients.rules >= EVERYDAY_RULES:
         clients.signals.backlogs.append(load.backlog)
     rules = PromiseChecker(definition, patience_ns(limits.recovery_ns, limits.settle_ns))
     checkers = (

@@ -73,7 +73,7 @@ async def outage(world: World, wait: Awaitable[Result], activity: str = RECOVERI
     signals.is_waiting = True
     signals.waits += 1
     try:
-        with signals.spent.on(activity, world.now_ns):
+        with signals.spent.on(activity):
             return await wait
     finally:
         signals.is_waiting = False

@@ -23,30 +23,35 @@ _REMEDIES: Final = {
 
 
 class TimeSpent:
-    """A run does one thing at a time, and begins with its load."""
+    """A run does one thing at a time, and begins with its load.
 
-    def __init__(self) -> None:
+    A simulation gives no clock: its seconds cost no budget, and to read them changes the run.
+    """
+
+    def __init__(self, now_ns: Callable[[], int] = lambda: 0) -> None:
+        self._now_ns = now_ns
         self._total_ns: Counter[str] = Counter()
         self._activity, self._since_ns = LOAD, 0
 
-    def turn_to(self, activity: str, now_ns: int) -> None:
+    def turn_to(self, activity: str) -> None:
         """Count the time from now on for `activity`."""
+        now_ns = self._now_ns()
         self._total_ns[self._activity] += now_ns - self._since_ns
         self._activity, self._since_ns = activity, now_ns
 
     @contextmanager
-    def on(self, activity: str, now_ns: Callable[[], int]) -> Iterator[None]:
+    def on(self, activity: str) -> Iterator[None]:
         """Count the time of the block for `activity`."""
         before = self._activity
-        self.turn_to(activity, now_ns())
+        self.turn_to(activity)
         try:
             yield
         finally:
-            self.turn_to(before, now_ns())
+            self.turn_to(before)
 
-    def totals_ms(self, first_start_ns: int, now_ns: int) -> dict[str, int]:
+    def totals_ms(self, first_start_ns: int) -> dict[str, int]:
         """Return the fact `SPENT`."""
-        self.turn_to(self._activity, now_ns)
+        self.turn_to(self._activity)
         totals_ns = {FIRST_START: first_start_ns, **self._total_ns}
         return {activity: time_ns // 1_000_000 for activity, time_ns in totals_ns.items()}
 

@@ -53,7 +53,7 @@ class WorkSteps:
         """Wait for the work that is acknowledged by now, as long as it makes progress."""
         world, signals = self._world, self._signals
         end_ns = world.now_ns() + max(signals.recovery_ns, signals.standstill_ns)
-        with self._waiting(), signals.spent.on(BACKLOG, world.now_ns):
+        with self._waiting(), signals.spent.on(BACKLOG):
             await wait_until(world, self._is_done, WRITING_NS)
             self._only_read()
             while not self._is_done() and world.now_ns() < end_ns and await self._makes_progress():

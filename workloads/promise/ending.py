@@ -86,7 +86,7 @@ class Ending:
     def is_settled(self, read: Operation) -> bool:
         """Return whether the answer to a final read stands, so that it is not polled again."""
         self._answers_ns.append(read.time_ns)
-        self._signals.spent.turn_to(ENDING, read.time_ns)
+        self._signals.spent.turn_to(ENDING)
         if self._writes_seen != self._writes():
             self._writes_seen = self._writes()
             self._polling.restart()
@@ -134,7 +134,7 @@ class Ending:
     def _linger(self) -> Generatorish:
         if not (self._has_third_step() and self._linger_ns and self._load.had_faults):
             return None
-        self._signals.spent.turn_to(LATE_EFFECTS, self._answers_ns[-1])
+        self._signals.spent.turn_to(LATE_EFFECTS)
         return sleep(max(0, self._linger_ns - (self._answers_ns[-1] - self._answers_ns[0])))
 
     def _reads_again(self) -> Generatorish:

@@ -14,6 +14,7 @@ from random import Random
 from typing import Any, Final
 
 from cluster.trace import Event, Fault, Stopped
+from cluster.worlds.run_signals import signals_of
 from harness.errors import UserMistake
 from harness.generator import Generator, RandomSource
 from harness.history.operation import Operation
@@ -122,20 +123,23 @@ class Load:
             elif isinstance(source, Earlier) and frozen(value) not in self._supplied[source]:
                 # Shrinking has left that call out. To miss its data would be a false failure.
                 raise Unsuccessful("fail", f"not sent: no {source.action.name} had that value")
-        began_ns = caller.world.now_ns()
         try:
             result = await caller.ask(action.name, *copied(args), reads=action.reads)
         except Unsuccessful as outcome:
             call = Call(action.name, tuple(args))
             if outcome.kind == "info":
                 self.note(call)
-            self.backlog.see(call, began_ns, caller.world.now_ns())
+            self._follow(call, operation, caller)
             raise
         result = stored(result)
         call = Call(action.name, tuple(args), restored(result), ok=True)
         self.note(call)
-        self.backlog.see(call, began_ns, caller.world.now_ns())
+        self._follow(call, operation, caller)
         return {**operation.value, RESULT: result}
+
+    def _follow(self, call: Call[Any], invoked: Operation, caller: NodeCaller) -> None:
+        if self.backlog in signals_of(caller.world).backlogs:
+            self.backlog.see(call, invoked.time_ns, caller.world.now_ns())
 
     def note(self, call: Call[Any]) -> None:
         """Remember a call that has not failed."""

@@ -16,6 +16,7 @@ from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.programs import noted_commands
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
+from cluster.worlds.time_spent import TimeSpent
 from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_cut
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
@@ -126,7 +127,7 @@ def observe(
         is_cut_off=is_cut_off,
         wait=wait,
         overdue=_overdue_work(world) if is_cut_off else "",
-        spent_ms=world.signals.spent.totals_ms(world.first_start_ns, world.now_ns())
+        spent_ms=world.signals.spent.totals_ms(world.first_start_ns)
         if is_up and not scenario.simulated
         else {},
     )
@@ -159,6 +160,8 @@ async def _carry_out(
     if not goes_on:
         return
     _end_early_if_it_fails(plan, world, journal)
+    if not scenario.simulated:
+        world.signals.spent = TimeSpent(world.now_ns)
     watching = asyncio.create_task(beside(world)) if beside is not None else None
     await interpret(plan.test, world, journal, tape.stream("generator"))
     if watching is not None:

@@ -197,11 +197,12 @@ def test_only_a_fault_that_struck_in_a_judged_run_is_shown_as_tried():
 
 def test_the_time_of_a_wait_is_not_counted_for_the_load():
     """The load goes on afterwards."""
-    spent, times_ns = TimeSpent(), iter([1_000_000, 8_000_000])
-    with spent.on(RECOVERIES, lambda: next(times_ns)):
+    times_ns = iter([1_000_000, 8_000_000, 10_000_000])
+    spent = TimeSpent(lambda: next(times_ns))
+    with spent.on(RECOVERIES):
         pass
 
-    totals = spent.totals_ms(0, 10_000_000)
+    totals = spent.totals_ms(0)
 
     assert (totals[LOAD], totals[RECOVERIES]) == (3, 7)
 
