@@ -18,7 +18,7 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -56,22 +56,38 @@ def rows() -> Iterator[Row]:
 def search(row: Row, seed: int, options: argparse.Namespace) -> dict[str, Any]:
     """Return the result of one search, which runs only if the folder does not have it yet."""
     folder = options.out.resolve() / "-".join([*row, str(seed)])
+
+    def prepare() -> list[str]:
+        bug = BUGS[row.application].get(row.version)
+        system = copy_with(row.application, bug, folder / "project")
+        budget_s = CORRECT_BUDGET_S if row.version == CORRECT else BUG_BUDGET_S
+        where = [f"--system={system}", f"--world={row.world}"]
+        return [*where, f"--seed={seed}", f"--budget={budget_s}s"]
+
+    return stored_search(folder, prepare, options.words)
+
+
+def stored_search(
+    folder: Path, prepare: Callable[[], list[str]], words: list[str]
+) -> dict[str, Any]:
+    """Return the result that the folder has for the user's words, or search and store it.
+
+    `prepare` makes what the search needs, and returns its arguments.
+    """
     stored = folder / "result.json"
-    if stored.exists() and (result := json.loads(stored.read_text()))["words"] == options.words:
+    if stored.exists() and (result := json.loads(stored.read_text()))["words"] == words:
         return result
     shutil.rmtree(folder, ignore_errors=True)
-    system = copy_with(row.application, BUGS[row.application].get(row.version), folder / "project")
-    budget_s = CORRECT_BUDGET_S if row.version == CORRECT else BUG_BUDGET_S
+    folder.mkdir(parents=True)
     command = [sys.executable, "-m", "commands.cli", "search", "--json", "--quiet"]
-    command += [f"--system={system}", f"--world={row.world}", f"--seed={seed}"]
-    command += [f"--budget={budget_s}s", f"--store={folder / 'store'}", *options.words]
+    command += [*prepare(), f"--store={folder / 'store'}", *words]
     began_s = time.monotonic()
     done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=False)
     summary = json.loads(done.stdout.splitlines()[-1]) if done.stdout else {}
     if "seeds" not in summary:
         sys.exit(f"the search in {folder} ended without a verdict (exit code {done.returncode})")
     result = {
-        "words": options.words,
+        "words": words,
         "seconds": time.monotonic() - began_s,
         "load": os.getloadavg()[0],
         "summary": summary,
