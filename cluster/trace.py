@@ -315,7 +315,10 @@ class Repaired(_Fact, frozen=True, tag="repaired"):
 
 
 class ExitExcused(_Fact, frozen=True, tag="exit_excused"):
-    """This incarnation ended by itself while the node `needed` was away, or just afterwards."""
+    """This incarnation ended by itself while the node `needed` was away, or just afterwards.
+
+    If that is its own node, one of its other processes had just been killed.
+    """
 
     needed: str
 

@@ -16,11 +16,11 @@ from cluster.trace import Event, Fault, HitPoint, Started, Stopped
 from harness.checkers.run.paired_faults import (
     ENDING,
     IGNORED,
-    LASTING,
     OF_TARGET,
     PairedFault,
     faults_in_force,
     is_fault,
+    is_lasting,
     kind_of,
     paired_faults,
 )
@@ -90,7 +90,7 @@ class _OpenSpans:
             self.close(at_ns, kind, target if name in OF_TARGET else "")
             return
         kind = kind_of(name)
-        if kind in LASTING:
+        if is_lasting(name):
             words = links_phrase(target) if kind == "network" else target
             self.open(at_ns, kind, name.removeprefix("start-"), words)
         else:

@@ -73,6 +73,7 @@ _FAULTS: Final = {
     "cut-clients": "the partition between the clients and",
     "degrade": "the fault of the links",
     "pause": "the pause of",
+    "kill-process": "the kill of one process of",
     "clock-set": "the wrong wall clock of",
     "clock-rate": "the drift of the clock of",
     "disk-eio": "the failing disk of",
@@ -367,6 +368,8 @@ def _repaired(event: Repaired) -> str:
 
 
 def _exit_excused(event: ExitExcused) -> str:
+    if event.needed == event.node:
+        return "was allowed to exit, because one of its processes was killed"
     return f"was allowed to exit, because {event.needed} was away"
 
 

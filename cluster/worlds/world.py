@@ -365,6 +365,13 @@ class Programs(Protocol):
     async def stop(self, node: str) -> None:
         """Ask a node to end (SIGTERM) and wait until it has; kill it if that takes too long."""
 
+    async def kill_process(self, node: str, draw: int) -> str:
+        """Kill one process of a node other than its main process, as a lack of memory would.
+
+        Return the name of the one that `draw` has chosen, or ``""`` at once if there is none now.
+        It needs the capability ``process-kills``.
+        """
+
     def note_empty_cut(self) -> None:
         """Record a partition that cuts no link. `World.cut` or `World.heal` must follow."""
 

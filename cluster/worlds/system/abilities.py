@@ -18,8 +18,9 @@ _ABILITIES = {
     "logs",
     "pause",
     "power",
+    "process-kills",
 }
-_LACKING = {"ssh": frozenset({"disk-ledger", "file-faults", "member-hooks"})}
+_LACKING = {"ssh": frozenset({"disk-ledger", "file-faults", "member-hooks", "process-kills"})}
 """World -> what it cannot do."""
 
 

@@ -112,9 +112,12 @@ class SystemHost(Protocol):
 
 @runtime_checkable
 class HostOnThisMachine(Protocol):
-    """What a `SystemHost` also offers if its disk is on this machine."""
+    """What a `SystemHost` also offers if its disk and its processes are on this machine."""
 
     disk: PowerDisk
+
+    def kill_process(self, draw: int) -> str:
+        """See `cluster.worlds.world.Programs`."""
 
     async def watch_files(self) -> None:
         """Note the files on the disk and beside it."""

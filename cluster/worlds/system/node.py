@@ -42,6 +42,8 @@ class Incarnation(msgspec.Struct):
     began_ns: int = 0
     """CLOCK_MONOTONIC just before it was launched."""
     crashed_at: MessagePoint | None = None
+    lost_process_ns: int | None = None
+    """CLOCK_MONOTONIC at which one of its further processes was last killed."""
 
     def log_parts(self, end: int) -> list[tuple[int, int]]:
         """Return where each part of its log ends, and by when that part was written."""

@@ -7,12 +7,14 @@ is started again, as an init system would do.
 from __future__ import annotations
 
 import asyncio
+import time
 from abc import abstractmethod
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
+from cluster.masking.in_force import masked
 from cluster.masking.mask import Secrets
 from cluster.masking.recognition import passwords_of
 from cluster.node_names import OWN
@@ -27,7 +29,7 @@ from cluster.worlds.real_time.timeline import WallTimeline
 from cluster.worlds.system import readiness
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.effect_watch import EffectWatch
-from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.node import NodeSlot, started
 from cluster.worlds.system.programs import command_of, note_command
 
@@ -197,7 +199,9 @@ class NodeProcesses(WallTimeline):
 
     @abstractmethod
     def _missed_by(self, slot: NodeSlot) -> list[str]:
-        """Return the nodes whose outage can be why the process of `slot` has just ended."""
+        """Return the nodes whose outage can be why the process of `slot` has just ended. That is
+        the node itself if it has just lost another process.
+        """
 
     def version_of(self, node: str) -> str:
         """See `Versions`."""
@@ -265,6 +269,16 @@ class NodeProcesses(WallTimeline):
     async def kill(self, node: str) -> None:
         """See `World`."""
         await self._stop(self._slots[node], "kill")
+
+    async def kill_process(self, node: str, draw: int) -> str:
+        """See `Programs`. It never waits, so the fault is recorded before an exit that follows."""
+        slot = self._slots[node]
+        if not slot.running or slot.paused or slot.turn.locked():
+            return ""
+        if name := cast("HostOnThisMachine", slot.host).kill_process(draw):
+            slot.incarnations[-1].lost_process_ns = time.monotonic_ns()
+            self._fault("kill-process", node)
+        return masked(name)
 
     async def stop(self, node: str) -> None:
         """See `Programs`."""

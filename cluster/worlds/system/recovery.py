@@ -1,5 +1,5 @@
-"""What follows when a node ends by itself: it is excused if a node that it needs was away, and
-repaired if it refuses to start for an accepted cause.
+"""What follows when a node ends by itself: it is excused if a node that it needs was away or one of
+its processes was killed, and repaired if it refuses to start for an accepted cause.
 
 This module watches and acts. `ExitRules` decide, and the trace gets both for the checkers.
 """
@@ -24,7 +24,9 @@ from cluster.worlds.world import DiskCrash, DiskFault
 REPAIRS_MAX: Final = 3
 """How often in a row a node is repaired in vain."""
 NOTICE_NS: Final = 5_000_000_000
-"""How long after an outage a program may still find a connection broken by it."""
+"""How long after an outage a program may still find a connection broken by it, and how long it
+may take to exit after one of its processes was killed.
+"""
 NOTICE_IF_SERVING_NS: Final = 1_000_000_000
 """The same for a program that has answered a client since."""
 
@@ -124,6 +126,9 @@ class Recovery(Members):
             await asyncio.sleep(readiness.READY_INTERVAL_S)
 
     def _missed_by(self, slot: NodeSlot) -> list[str]:
+        lost_ns = slot.incarnations[-1].lost_process_ns
+        if lost_ns is not None and time.monotonic_ns() <= lost_ns + NOTICE_NS:
+            return [slot.node.name]
         needed = self.exit_rules.needs.get(slot.node.name, ()) if self.exit_rules else ()
         return [node for node in needed if self._has_missed(slot, node)]
 

@@ -39,13 +39,14 @@ _LASTING = {
 }
 """Action -> its words, and the action that ends it."""
 _CLEAN_STOP = "a clean stop"
+_PROCESS_KILL = "a kill of one process"
 _DAMAGE = "damaged files"
 _FAILING_DISK = "a failing disk"
 _REPAIR = "a repair"
 FAULT_WORDS = (
     *_CRASHES.values(),
     *(words for words, _ in _LASTING.values()),
-    *(_CLEAN_STOP, _DAMAGE, _FAILING_DISK, _REPAIR),
+    *(_CLEAN_STOP, _PROCESS_KILL, _DAMAGE, _FAILING_DISK, _REPAIR),
 )
 """All kinds of fault that can be named with a finding."""
 
@@ -289,6 +290,8 @@ def _struck(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[tuple[
             continue
         elif event.action == "clean-stop" and event.at_ns > since_ns:
             struck[_CLEAN_STOP, event.node] = ""
+        elif event.action == "kill-process" and event.at_ns > since_ns:
+            struck[_PROCESS_KILL, event.node] = ""
         elif is_file_damage(event):
             struck[_DAMAGE, event.node] = ""
         elif is_disk_fault(event):

@@ -62,6 +62,11 @@ def is_fault(action: str) -> bool:
     return name not in {*ENDING, *IGNORED, "catch-up", "disarm"} and not name.startswith("stop-")
 
 
+def is_lasting(name: str) -> bool:
+    """Return whether the fault with this name is in force until something undoes it."""
+    return kind_of(name) in LASTING and name != "kill-process"
+
+
 class PairedFault(msgspec.Struct, eq=False):
     """The event with which a fault began, and that with which it ended. One that nothing can undo,
     such as a stalled thread, does not last.
@@ -91,7 +96,7 @@ def paired_faults(events: Iterable[Event]) -> list[PairedFault]:
         if isinstance(event, Stopped) and event.cause in {"kill", "power"}:
             lasts = True
         elif isinstance(event, Fault) and is_fault(event.action) and not _is_empty_cut(event):
-            lasts = kind_of(_name(event)) in LASTING
+            lasts = is_lasting(_name(event))
         else:
             continue
         faults.append(PairedFault(event, lasts))

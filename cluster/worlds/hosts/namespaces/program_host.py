@@ -38,6 +38,7 @@ from cluster.worlds.hosts.namespaces.program_clock import ProgramClock
 from cluster.worlds.hosts.namespaces.unprivileged import exists_here
 from cluster.worlds.images.node_files import NodeFiles
 from cluster.worlds.linux.limits import limit_open_files
+from cluster.worlds.linux.process_tree import choose_victim, read_processes
 from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
@@ -285,6 +286,14 @@ class ProgramHost(ABC):
             if self._descriptor >= 0:  # else `launch` was cancelled, and `close` waits for it
                 with named_wait(f"the killed program of {self.name} to end"):
                     await self._gone.wait()
+
+    def kill_process(self, draw: int) -> str:
+        """See `HostOnThisMachine`."""
+        if victim := choose_victim(read_processes(self._processes()), draw):
+            with suppress(ProcessLookupError):
+                os.kill(victim.pid, signal.SIGKILL)
+                return victim.name
+        return ""
 
     async def terminate(self) -> None:
         """Ask all processes of the program to end."""

@@ -121,6 +121,11 @@ class SimulatedHost(ProgramHost):
     def assertions_so_far(self) -> Iterable[Write]:
         return list(SUPERVISOR.assertions.newest(self.name))
 
+    def kill_process(self, draw: int) -> str:
+        if self._program is None:
+            return ""
+        return str(SUPERVISOR.kill_process(self.name, self._program.pid, draw))
+
     def arm(self, crash: DiskCrash | None) -> None:
         self.disk.gate.arm(crash)
 

@@ -68,6 +68,7 @@ from cluster.worlds.images.cache import Image
 from cluster.worlds.images.resolver import Resolver, zone_of
 from cluster.worlds.linux.abi import CUT_SIGNAL, read_file
 from cluster.worlds.linux.left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
+from cluster.worlds.linux.process_tree import choose_victim, read_processes
 from cluster.worlds.log_tail import log_tail
 from cluster.worlds.masked_folder import RunSecrets
 
@@ -465,6 +466,16 @@ class Supervisor:
                 interrupt(self._scheduler, process.threads.values())
         elif pid in node.processes:
             self.tracer.kill(node.processes[pid])
+
+    def kill_process(self, name: str, pid: int, draw: int) -> str:
+        """Kill one process of the program `pid`, and return its name; ``""``: it has none."""
+        processes = self._nodes[name].processes
+        own = [one.pid for one in processes.values() if one.program.pid == pid]
+        victim = choose_victim(read_processes(own), draw)
+        if victim is None:
+            return ""
+        self.tracer.kill(processes[victim.pid])
+        return victim.name
 
     def set_clock(self, name: str, method: str, *arguments: int) -> None:
         """Call a method of the node's `NodeClock`; its threads then compute their
