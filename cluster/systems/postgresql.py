@@ -62,6 +62,15 @@ Of three databases one is left, because recovery fsyncs every file.
 _REMOVE_EMPTY = 'if [ -e "$0" ] && ! [ -s "$0" ]; then rm "$0"; fi; exec "$@"'
 _REMOVE_BLANK = 'if [ -e "$0" ] && ! grep -q "[0-9]" "$0"; then rm "$0"; fi; exec "$@"'
 """Also removes a file that has only zeros."""
+_PROBES = (
+    "--tcp_keepalives_idle=1",
+    "--tcp_keepalives_interval=1",
+    "--tcp_keepalives_count=60",
+    "--wal_receiver_timeout=5s",
+)
+"""By default a client without power keeps its locks for two hours, and a replica asks its silent
+primary only after half a minute.
+"""
 DATABASE = "template1"
 """The database that is left."""
 
@@ -102,7 +111,8 @@ class PostgreSQL(Shipped):
         commit = f"synchronous_commit={self.options['synchronous_commit']}"
         place = ["-D", f"{node.data}/pg", "-h", node.address, "-p", str(node.port), "-k", ""]
         log = f"max_wal_size={self.options.get('max_wal_size', '1GB')}"
-        return ["postgres", *place, "-c", commit, "-c", log]
+        probes = _PROBES if self.meets_silence else ()
+        return ["postgres", *place, "-c", commit, "-c", log, *probes]
 
     def launcher(self, node: Node) -> Sequence[str]:
         """Remove the empty lock file that a crash in a start can leave, as Debian's

@@ -24,6 +24,8 @@ class Shipped(System):
 
     meets_zeros = True
     """Whether the power losses of this run can leave zeros in its files."""
+    meets_silence = False
+    """Whether other nodes of this run can lose their power without closing their connections."""
     is_dependency = False
     """Whether it is a service of an application, see `cluster.systems.dependency`."""
     options_as_dependency: ClassVar[Mapping[str, Any]] = {}

@@ -150,7 +150,10 @@ def _accepted_lines(summary: Summary) -> list[str]:
     if repairs := summary.facts.get(REPAIRS):
         lines.append(f"  repaired:  {counted(repairs, 'refusal')} to start")
     if exits := summary.facts.get(EXITS_EXCUSED):
-        lines.append(f"  allowed:   {counted(exits, 'exit')} while a dependency was away")
+        when = "while a dependency was away"
+        if summary.facts.get("faults", {}).get("kill-process"):
+            when += ", or after the kill of one process"
+        lines.append(f"  allowed:   {counted(exits, 'exit')} {when}")
     for message, count in sorted(summary.facts.get(EXCUSED_MESSAGES, {}).items()):
         lines += _wrapped(f"    {count:,} of ", message)
     return lines

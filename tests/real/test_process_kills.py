@@ -1,8 +1,18 @@
 """The kill of one process of several."""
 
+import asyncio
+from pathlib import Path
+from types import SimpleNamespace
+
 import pytest
 from hosts_lab import logged, on_hosts
-from simulator_lab import python, start
+from simulator_lab import python, simulated, start
+
+from cluster.systems.system import System
+from cluster.trace import ExitExcused, Started
+from cluster.worlds.hosts.simulator.fixed_world import RUN
+from cluster.worlds.hosts.simulator.world import SimulatedWorld
+from harness.checkers.run.paired_faults import faults_in_force
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -31,3 +41,36 @@ async def kill_twice(hosts):
 def test_only_the_child_of_the_program_under_its_wrappers_is_killed(world, tmp_path, require):
     """Its parent sees the signal, and then nothing is left to kill."""
     assert on_hosts(world, tmp_path, require, kill_twice) == ("python", "", True)
+
+
+async def exit_after_kill(hosts, delay_s):
+    class Follower(System):
+        def command(self, node):
+            code = f"import os, time; time.sleep(os.wait() and {delay_s} if os.fork() else 60)"
+            return python(code)
+
+        def client(self, node):
+            return None
+
+        def ready(self, node):
+            return True
+
+    world = SimulatedWorld(Follower(), ["n1"], hosts=hosts, folder=Path(RUN), name="sim")
+    world.exit_rules = SimpleNamespace(needs={}, is_crash=lambda _: False)
+
+    async def main():
+        await world.up()
+        await asyncio.sleep(1)
+        assert await world.kill_process("n1", 0)
+        await asyncio.sleep(delay_s + 1)
+        await world.down()
+
+    await asyncio.to_thread(world.run, main())
+    kinds = [type(one) for one in world.trace()]
+    return kinds.count(ExitExcused), kinds.count(Started), faults_in_force(world.trace())
+
+
+@pytest.mark.parametrize(("delay_s", "excused"), [(1, 1), (7, 0)])
+def test_the_main_process_may_exit_only_soon_after_the_kill(delay_s, excused):
+    """It is started again in both cases, and the kill is no fault that lasts."""
+    assert simulated(exit_after_kill, delay_s) == (excused, 2, [])

@@ -130,6 +130,15 @@ def test_an_outage_excuses_no_other_exit(script, tmp_path):
     assert (result.findings[0]["checker"], result.findings[0]["node"]) == ("errors", "worker-1")
 
 
+@pytest.mark.long("variants")
+@pytest.mark.parametrize(("how", "is_excused"), [("power", True), ("kill", False)])
+def test_a_power_loss_may_be_noticed_later_than_a_kill(how, is_excused, tmp_path):
+    """The worker exits about eight seconds after its database has returned."""
+    steps = [f"{how} db-1", "restore db-1", "sleep 9000"]
+
+    assert application(tmp_path, "sleep 9; exit 1", steps).valid is is_excused
+
+
 def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):
     """The worker outlives the outage, and then ends for a reason of its own."""
     waits = "until redis-cli -h {db-1} ping; do sleep 0.1; done 2>/dev/null"

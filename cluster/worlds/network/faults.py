@@ -22,6 +22,7 @@ from cluster.worlds.network.links_rates import has_netem, is_held, overtakable, 
 from cluster.worlds.network.links_table import LinksTable
 from cluster.worlds.network.packet_queue import PacketQueue
 from cluster.worlds.network.packet_queue_daemon import Counts
+from cluster.worlds.network.silence import Silence
 from cluster.worlds.world import LinkFault
 
 __all__ = ["HostNetwork", "NodeInterface", "is_held", "only_loss"]
@@ -91,6 +92,11 @@ class HostNetwork:
         self._apply_table()
         self._apply_queue()
         self._apply_rates()
+
+    def silence_of(self, node: str) -> Silence:
+        """Return what keeps `node` silent while it has no power; there must be other nodes."""
+        peers = [place.address for name, place in self._nodes.items() if name != node]
+        return Silence(self._nodes[node].namespace, peers)
 
     def move(self, node: str, place: NodeInterface) -> None:
         """Set the interface of a restarted node and apply its faults there.

@@ -14,12 +14,14 @@ import msgspec
 
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.compose.shared_networks import SharedNetworks
+from cluster.systems.dependency import Dependency
+from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.disks.data_directories import DataDirectories
 from cluster.worlds.message_points import Message, MessageWatch
 from cluster.worlds.real_time.event_loop import is_set_within
-from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.leadership import Leadership
 from cluster.worlds.system.processes import NodeProcesses
 from cluster.worlds.world import (
@@ -48,6 +50,21 @@ class HostFaults(NodeProcesses):
         self._directories = DataDirectories({name: folder / "nodes" / name for name in nodes})
 
     # -- network and disks -------------------------------------------------------------------------
+
+    def _silence_power_losses(self) -> None:
+        """Give peers no end of their connections at a power loss.
+
+        Nodes that share a network are left out, because their machine stays on.
+        """
+        for name, slot in self._slots.items():
+            has_own_link = len(self.nodes) > 1 and self._shared.nodes_hit([name]) == [name]
+            if has_own_link and isinstance(slot.host, HostOnThisMachine):
+                slot.host.silence_power_losses(self._hosts.network)
+                slot.falls_silent = True
+                service = slot.service
+                program = service.database if isinstance(service, Dependency) else service
+                if isinstance(program, Shipped):
+                    program.meets_silence = True
 
     async def cut(self, links: Sequence[tuple[str, str]]) -> None:
         """See `World`. The trace says who led before, because a cut works by whom it isolates."""

@@ -83,7 +83,7 @@ class SystemHost(Protocol):
         """Wait for the end of the program; return its exit code, or None after the timeout."""
 
     async def lose_power(self) -> None:
-        """Drop what was not fsynced; the node must be down."""
+        """Kill the program, if it runs, and drop what was not fsynced."""
 
     async def lost_work(self) -> LostWork:
         """Return what was not fsynced at the last power loss."""
@@ -115,6 +115,11 @@ class HostOnThisMachine(Protocol):
     """What a `SystemHost` also offers if its disk and its processes are on this machine."""
 
     disk: PowerDisk
+
+    def silence_power_losses(self, network: Any) -> None:
+        """From now on, let a power loss end no connection to another node of `network`, and let
+        the host answer none of them until it starts a program again.
+        """
 
     def kill_process(self, draw: int) -> str:
         """See `cluster.worlds.world.Programs`."""

@@ -299,17 +299,16 @@ class NodeProcesses(WallTimeline):
 
     async def power_loss(self, node: str) -> None:
         """See `World`. All unsynced data is lost; a stopped node loses it too."""
-        slot = self._slots[node]
-        await self._stop(slot, "power", lose_power=True)
+        await self._stop(self._slots[node], "power")
 
-    async def _stop(self, slot: NodeSlot, intent: str, *, lose_power: bool = False) -> None:
+    async def _stop(self, slot: NodeSlot, intent: str) -> None:
         async with slot.turn:
             slot.intent = intent  # also if it has just ended by itself: it must stay down now
-            if slot.running:
-                await slot.host.kill()
-            if lose_power:
+            if intent == "power":
                 await slot.host.lose_power()
                 await self._record_lost_work(slot)
+            elif slot.running:
+                await slot.host.kill()
 
     async def _record_lost_work(self, slot: NodeSlot, *, torn: bool = False) -> None:
         lost = await slot.host.lost_work()

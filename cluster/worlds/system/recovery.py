@@ -29,6 +29,8 @@ may take to exit after one of its processes was killed.
 """
 NOTICE_IF_SERVING_NS: Final = 1_000_000_000
 """The same for a program that has answered a client since."""
+SILENCE_FACTOR: Final = 6
+"""Both are so many times longer after a silent power loss: only a timeout may tell of it."""
 
 
 class ExitRules(Protocol):
@@ -60,6 +62,12 @@ class _Repairs:
         """Held during a repair. Faults of the disk wait, because they are meant for the program."""
 
 
+def _may_notice(slot: NodeSlot, back_ns: int, factor: int = 1) -> bool:
+    """Return whether a process may only now notice the outage that has ended at `back_ns`."""
+    notice_ns = NOTICE_IF_SERVING_NS if slot.succeeded_ns > back_ns else NOTICE_NS
+    return slot.began_ns <= back_ns and time.monotonic_ns() <= back_ns + factor * notice_ns
+
+
 class Recovery(Members):
     """The part of `cluster.worlds.system.world.SystemWorld` that follows `exit_rules`."""
 
@@ -74,6 +82,9 @@ class Recovery(Members):
         """The needed nodes that have not been ready since a fault or an exit."""
         self._back_ns: dict[str, int] = {}
         """CLOCK_MONOTONIC at which each of them last returned."""
+        self._silent: set[str] = set()
+        self._back_from_silence_ns: dict[str, int] = {}
+        """The same two for the outages that began with a silent power loss."""
 
     def _after_exit(self, slot: NodeSlot, ending: Stopped) -> None:
         repairs, rules = self._repairs[ending.node], self.exit_rules
@@ -84,6 +95,8 @@ class Recovery(Members):
         if rules is None:
             return
         self._note_outage(ending.node, rules)
+        if ending.cause == "power" and slot.falls_silent:
+            self._silent.add(ending.node)
         if ending.cause != "error":
             return
         missed = self._missed_by(slot)
@@ -122,6 +135,9 @@ class Recovery(Members):
             if is_calm() and not await readiness.not_ready(self.system, [slot]) and is_calm():
                 self._away.remove(node)
                 self._back_ns[node] = time.monotonic_ns()
+                if node in self._silent:
+                    self._silent.remove(node)
+                    self._back_from_silence_ns[node] = self._back_ns[node]
                 return
             await asyncio.sleep(readiness.READY_INTERVAL_S)
 
@@ -140,9 +156,9 @@ class Recovery(Members):
         # The application may notice a kill before we hear of the end of that process.
         if node in self._away or needed.intent or needed.host.killed_by is not None:
             return True
-        back_ns = self._back_ns.get(node, 0)
-        notice_ns = NOTICE_IF_SERVING_NS if slot.succeeded_ns > back_ns else NOTICE_NS
-        return slot.began_ns <= back_ns and time.monotonic_ns() <= back_ns + notice_ns
+        if _may_notice(slot, self._back_from_silence_ns.get(node, 0), SILENCE_FACTOR):
+            return True
+        return _may_notice(slot, self._back_ns.get(node, 0))
 
     # -- repairs -----------------------------------------------------------------------------------
 

@@ -91,6 +91,8 @@ class SystemWorld(Recovery):
         self._writes_go = asyncio.Event()
         self._writes_go.set()
         self.signals = RunSignals()
+        self.has_silent_power_losses = False
+        """Whether peers get no end of their connections; set it before `up`."""
         self.program = ""
         """What the program says about its version."""
         self.service_programs: dict[str, str] = {}
@@ -137,6 +139,8 @@ class SystemWorld(Recovery):
             ask = partial(service_versions, self.system, self._hosts.version)
             self.service_programs = await asyncio.to_thread(ask)
         self._make_nodes()
+        if self.has_silent_power_losses:
+            self._silence_power_losses()
         keep_errors(self.system, self._folder / "clients.log")
         keep_assertions(self.system, self._file_for_client)
         began_ns = self.now_ns()

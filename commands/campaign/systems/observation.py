@@ -28,7 +28,7 @@ from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
-from harness.scenario import READ_BACK_RULES, TRIAL, Scenario
+from harness.scenario import EVERYDAY_RULES, READ_BACK_RULES, TRIAL, Scenario
 from harness.store import RunFolder
 from workloads import antithesis
 
@@ -90,6 +90,7 @@ def observe(
         if may_be_cut():
             world.spawn(_watch_the_time(world))
         try:
+            world.has_silent_power_losses = scenario.rules >= EVERYDAY_RULES
             await world.up()
             methods.update(await _client_methods(world))
             is_up = True

@@ -5,6 +5,7 @@ relay exits when it loses its database, and relies on being started again.
 """
 
 import asyncio
+from contextlib import suppress
 
 import asyncpg
 
@@ -18,11 +19,11 @@ CLAIM = """
 DELIVER = "insert into invoices values ('order ' || $1::bigint, $1) on conflict do nothing"
 DELETE = "delete from outbox where id = $1"
 POLL_S = 0.1
+TIMEOUT_S = 2
 
 
-async def relay():
+async def relay(database):
     """Wait until the web server has created the tables, and then deliver messages for ever."""
-    database = await asyncpg.connect()
     while not await database.fetchval("select to_regclass('outbox')"):  # noqa: ASYNC110 - polls
         await asyncio.sleep(POLL_S)
     while True:
@@ -34,4 +35,15 @@ async def relay():
         await database.execute(DELETE, order)
 
 
-asyncio.run(relay())
+async def main():
+    """Connect again when no answer comes: a database without power closes no connection."""
+    while True:
+        with suppress(TimeoutError):
+            database = await asyncpg.connect(timeout=TIMEOUT_S, command_timeout=TIMEOUT_S)
+            try:
+                await relay(database)
+            finally:
+                database.terminate()
+
+
+asyncio.run(main())

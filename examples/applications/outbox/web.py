@@ -19,14 +19,21 @@ PLACE = """
     with placed as (insert into orders values ($1) returning id)
     insert into outbox select id from placed
 """
+TIMEOUT_S = 2
 
 app = Flask(__name__)
 loop = asyncio.new_event_loop()
 
 
+async def fetch(statement, values):
+    """Give up when no answer comes: a database without power closes no connection."""
+    async with pool.acquire(timeout=TIMEOUT_S) as database:
+        return await database.fetch(statement, *values, timeout=TIMEOUT_S)
+
+
 def query(statement, *values):
     """Run a statement in the thread of the pool, and return its rows."""
-    return asyncio.run_coroutine_threadsafe(pool.fetch(statement, *values), loop).result()
+    return asyncio.run_coroutine_threadsafe(fetch(statement, values), loop).result()
 
 
 @app.post("/orders/<int:order>")

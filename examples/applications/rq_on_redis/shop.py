@@ -5,6 +5,7 @@ orders, and enqueues them again. ``python shop.py ADDRESS`` starts the web serve
 """
 
 import os
+import socket
 import sys
 import threading
 import time
@@ -14,8 +15,20 @@ from redis import Redis, RedisError
 from rq import Queue
 
 CLAIM_S = 2
+KEEPALIVE = {socket.TCP_KEEPIDLE: 1, socket.TCP_KEEPINTVL: 1, socket.TCP_KEEPCNT: 30}
 
-redis = Redis.from_url(os.environ["RQ_REDIS_URL"], socket_timeout=5)
+
+class ProbingRedis(Redis):
+    """Sends keep-alives. RQ would wait seven minutes for a job from a Redis that lost its power."""
+
+    @classmethod
+    def from_url(cls, url, **options):
+        return super().from_url(
+            url, socket_keepalive=True, socket_keepalive_options=KEEPALIVE, **options
+        )
+
+
+redis = ProbingRedis.from_url(os.environ["RQ_REDIS_URL"], socket_timeout=5)
 queue = Queue(connection=redis)
 
 

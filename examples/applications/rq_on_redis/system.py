@@ -21,7 +21,8 @@ class Worker(reprise.Service):
         return {"RQ_REDIS_URL": f"redis://{node.services['db'][0].address}"}
 
     def command(self, node):
-        return [sys.executable, "-m", "rq.cli", "worker", "-w", "rq.SimpleWorker", "--path", HERE]
+        classes = ["-w", "rq.SimpleWorker", "--connection-class", "shop.ProbingRedis"]
+        return [sys.executable, "-m", "rq.cli", "worker", *classes, "--path", HERE]
 
 
 class Shop(reprise.System):

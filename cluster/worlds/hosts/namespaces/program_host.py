@@ -17,7 +17,7 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from uuid import uuid4
 from zlib import crc32
@@ -40,6 +40,8 @@ from cluster.worlds.images.node_files import NodeFiles
 from cluster.worlds.linux.limits import limit_open_files
 from cluster.worlds.linux.process_tree import choose_victim, read_processes
 from cluster.worlds.log_excerpt import log_excerpt
+from cluster.worlds.network.faults import HostNetwork
+from cluster.worlds.network.silence import Silence
 from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
 
@@ -97,6 +99,10 @@ class ProgramHost(ABC):
         """As the kernel's: a power loss ends a boot, a kill does not."""
         self._tears: Iterator[int | None] = itertools.repeat(None)
         """For each power loss to come, the seed of what it keeps; None: nothing."""
+        self._silence: Silence | None = None
+        """None: to other nodes, a power loss looks like a kill."""
+        self._failure: WorldFailed | None = None
+        """Why a power loss was not silent. The next start tells: nobody awaits an armed one."""
         self._limits = Limits()
         self._clock = ProgramClock()
         self._signals = asyncio.Lock()
@@ -170,7 +176,7 @@ class ProgramHost(ABC):
         """
         begin = self.log.stat().st_size if self.log.exists() else 0
         with self._starting:
-            self._require_open()
+            self._switch_on()
             program = self._launch(command, user, environment, is_hook=True)
             self._steps.append(program)
         try:
@@ -248,7 +254,7 @@ class ProgramHost(ABC):
         with self._starting:
             if self._program is not None:
                 raise WorldFailed(f"{self.name} is running already: kill it first")
-            self._require_open()
+            self._switch_on()
             self.killed_by = None
             self._program = self._launch(command, user, environment, is_hook=False)
             return self._program
@@ -325,9 +331,13 @@ class ProgramHost(ABC):
             for number in itertools.count(seed)
         )
 
+    def silence_power_losses(self, network: HostNetwork) -> None:
+        """See `HostOnThisMachine`."""
+        self._silence = network.silence_of(self.name)
+
     async def lose_power(self) -> None:
         """Kill the program, if it runs, and drop what was not fsynced; see `tear_by`."""
-        await self.kill()
+        await self._switch_off()
         await asyncio.to_thread(self._cut_power)
 
     async def lost_work(self) -> LostWork:
@@ -429,10 +439,36 @@ class ProgramHost(ABC):
 
     # -- private -----------------------------------------------------------------------------------
 
-    def _require_open(self) -> None:
-        """The thread of a hook goes on after its run was interrupted."""
-        if self._is_closed:
+    def _switch_on(self) -> None:
+        """Make the host fit to start a program. Raises WorldFailed."""
+        if self._is_closed:  # the thread of a hook goes on after its run was interrupted
             raise WorldFailed(f"{self.name} starts no program: its run is over")
+        if self._failure is not None:
+            raise self._failure
+        if self._silence is not None:
+            self._silence.end()
+
+    async def _switch_off(self) -> None:
+        try:
+            await asyncio.to_thread(self._fall_silent)
+        finally:
+            await self.kill()
+
+    def _fall_silent(self) -> None:
+        """Keep the kill that follows from the other nodes."""
+        if self._silence is None:
+            return
+        with self._starting, self._keeping_failure():
+            if (program := self._program) is not None:
+                program.signal_all(signal.SIGSTOP)  # or it could sync while the rules are loaded
+            self._silence.begin()
+
+    @contextmanager
+    def _keeping_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except WorldFailed as failure:
+            self._failure = failure
 
     async def _signal(self, number: signal.Signals) -> None:
         async with self._signals:
@@ -441,6 +477,9 @@ class ProgramHost(ABC):
                 self._paused = number == signal.SIGSTOP
 
     def _cut_power(self) -> None:
+        if self._silence is not None:
+            with self._keeping_failure():
+                self._silence.forget_connections()
         self.disk.power_loss(next(self._tears), in_order=True)
         self.boot_id = uuid4()
 
@@ -463,6 +502,8 @@ class ProgramHost(ABC):
             with self._starting:
                 program, crash = self._program, self._armed
             if program is not None and crash is not None:
+                if crash.power:
+                    self._fall_silent()
                 program.signal_all(signal.SIGKILL)
                 self.killed_by = Struck(time.monotonic_ns(), crash, strike)
                 self.struck.append(self.killed_by)

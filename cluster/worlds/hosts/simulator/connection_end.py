@@ -33,6 +33,8 @@ class End:
         self.aborted = self.held = False
         self.is_muted = False
         """Whether its node crashes before a message, so that no further bytes may follow."""
+        self.lost_power = False
+        """Whether its packets are from before a power loss, so that none is sent again."""
         self.filler = 0
         """The bytes that keep a client's socket from being writable while it connects."""
         self.stuck_since_ns = 0

@@ -96,6 +96,7 @@ class SimulatedHost(ProgramHost):
         super().__init__(name, address, folder=Path(RUN, "nodes", name), name_rule="ext4")
         self.disk: Any = SUPERVISOR.disks[name]
         self.tear_by(seed)
+        self._is_silenced = False
 
     def run(self, command: Sequence[str], **given: Any) -> None:
         """See `ProgramHost`; a command of `System.prepare` may have been run for all seeds."""
@@ -125,6 +126,15 @@ class SimulatedHost(ProgramHost):
         if self._program is None:
             return ""
         return str(SUPERVISOR.kill_process(self.name, self._program.pid, draw))
+
+    def silence_power_losses(self, network: Any) -> None:
+        self._is_silenced = True
+        SUPERVISOR.silence_power_losses(self.name)
+
+    async def _switch_off(self) -> None:
+        if self._is_silenced:
+            SUPERVISOR.switch_off(self.name, self._program.pid if self._program else 0)
+        await self.kill()
 
     def arm(self, crash: DiskCrash | None) -> None:
         self.disk.gate.arm(crash)

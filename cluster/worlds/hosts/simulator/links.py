@@ -42,6 +42,8 @@ class Links:
         self._carriers = {(a, b): (owner(a), owner(b)) for a in names for b in names}
         """Link -> the link between the owners, which carries its packets."""
         self._nodes = nodes
+        self.without_power: set[str] = set()
+        """The nodes that no packet of another node reaches, also after `heal`."""
         self._used: set[Link] = set()
         self._draw = draw
         self._cut: Sequence[Link] = ()
@@ -64,6 +66,8 @@ class Links:
     def is_cut(self, link: Link) -> bool:
         """Return whether all packets of `link` are dropped."""
         link = self._carrier(link)
+        if link[1] in self.without_power and link[0] not in (CLIENTS, link[1]):
+            return True
         return link in self._cut or link in self._shut
 
     def cut_clients(self, nodes: Sequence[str]) -> None:

@@ -200,6 +200,21 @@ class Network:
             end.held = False
         return [end.node.name for end in released]
 
+    def switch_off(self, node: Node) -> None:
+        """Let a node forget its connections to other nodes, and tell them nothing. What is on the
+        wire still arrives. Kill its program before any thread runs.
+        """
+        self.collect(self.sent.poll(0, 1024))
+        self._links.without_power.add(node.name)
+        for end in [*self._ends.values()]:
+            if end.node is node and end.link[1] not in (CLIENTS, node.name):
+                # A peer whose packets were refused sends no more, so its reset must not get lost.
+                end.lost_power = not (end.aborted and end.other.closing)
+                is_stuck = end.losses or end.stuck_since_ns
+                if end.lost_power and (is_stuck or end.guest.state == SYN_SENT):
+                    self._lose_packets(end)
+                self._close_socket(end)
+
     def _enter(self, node: Node) -> None:
         # Abstract names of Unix sockets and raw sockets belong to a network namespace.
         if node is not self._inside:
@@ -291,6 +306,7 @@ class Network:
 
     def _abort(self, end: End) -> None:
         """Send a reset. It follows the packets that are on the wire."""
+        end.lost_power = False
         if not end.aborted:
             end.aborted = end.closing = True
             end.guest.keeps_port_until_ns = 0
@@ -333,6 +349,9 @@ class Network:
     def _retry(self, end: End, after_ns: int) -> int:
         """Return when to go on with an end whose first packet has not got through."""
         now_ns = self._scheduler.clock[NOW]
+        if end.lost_power:
+            self._lose_packets(end)
+            return now_ns
         if end.aborted:
             if end.packets[0][1] in (_OPENED, _RESET):
                 return now_ns + after_ns
@@ -539,8 +558,18 @@ class Network:
         if self.recording:
             self.recording.dropped(end.serial)
 
+    def _lose_packets(self, end: End) -> None:
+        """Drop what a node without power cannot send again."""
+        self._drop_packets(end)
+        end.aborted = False
+        if end.other.guest.state == SYN_SENT:  # it keeps asking, until the next boot refuses it
+            self._send(end.other, _CLOSE)
+
     def _release(self, end: End) -> None:
         self._drop_packets(end)
+        self._close_socket(end)
+
+    def _close_socket(self, end: End) -> None:
         self._watch(end, _NOTHING)
         self._scheduler.changed[end.node] = None
         end.guest.state = CLOSED

@@ -178,6 +178,8 @@ class Supervisor:
         self.fingerprint = self.began_ns = 0
         """When the load began."""
         self._struck: Struck | None = None
+        self._silenced: set[Node] = set()
+        """The nodes whose power losses are silent."""
         self._replies: dict[Thread, bytes] = {}
         self._running: Thread | None = None
         self._progress = (0, 0.0, 0)
@@ -264,6 +266,8 @@ class Supervisor:
                 self.tracer.run(self._running)
             except Crashed as crashed:
                 self._struck = Struck(self.clock[NOW], *crashed.args)
+                if self._struck.crash.power and self._running.node in self._silenced:
+                    self.network.switch_off(self._running.node)
                 for process in [*self._running.node.processes.values()]:
                     self.tracer.kill(process)
                 self._struck = None
@@ -439,6 +443,7 @@ class Supervisor:
                 shutil.rmtree(shared_memory(name), ignore_errors=True)
             tell(pickle.dumps((code, self._struck)))
 
+        self.links.without_power.discard(name)
         self.disks[name].end_syncs_of_killed()
         if node.root is None:
             command = self._moved.command_as_then(command)
@@ -466,6 +471,15 @@ class Supervisor:
                 interrupt(self._scheduler, process.threads.values())
         elif pid in node.processes:
             self.tracer.kill(node.processes[pid])
+
+    def silence_power_losses(self, name: str) -> None:
+        """Let the armed power losses of a node be as silent as `switch_off`."""
+        self._silenced.add(self._nodes[name])
+
+    def switch_off(self, name: str, pid: int) -> None:
+        """Kill the program `pid`. Other nodes hear nothing of its node until its next start."""
+        self.network.switch_off(self._nodes[name])
+        self.signal(name, pid, SIGKILL)
 
     def kill_process(self, name: str, pid: int, draw: int) -> str:
         """Kill one process of the program `pid`, and return its name; ``""``: it has none."""

@@ -245,6 +245,7 @@ class RemoteHost:
     # -- faults ------------------------------------------------------------------------------------
 
     async def lose_power(self) -> None:
+        await self.kill()
         await self._do("lose_power")
 
     async def lost_work(self) -> LostWork:

@@ -1,0 +1,60 @@
+"""Keeps a node without power silent towards the other nodes, although its kernel goes on.
+
+The rules are in the node's own network namespace. So they know nothing of partitions and their
+healing, and they end with the run whatever happens to the harness. Clients are left alone: they are
+refused at once, and their timeouts cost no time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.linux.programs import LocalRunner
+from cluster.worlds.network.links import render_removal
+
+_TABLE = "reprise_power"
+_RULES = """
+table ip {table} {{
+  chain arriving {{
+    type filter hook input priority 0;
+    ip saddr {{ {peers} }} drop
+  }}
+  chain leaving {{
+    type filter hook postrouting priority 0;
+    ip daddr {{ {peers} }} tcp flags & (fin | rst) != 0 drop
+  }}
+}}
+"""
+"""Bytes may still leave: a message just before a crash point is held until its sender is dead."""
+
+
+class Silence:
+    """That of the node in `namespace` towards the addresses `peers`. Methods block for some ms."""
+
+    def __init__(self, namespace: str, peers: Sequence[str]) -> None:
+        self._runner = LocalRunner(namespace)
+        self._peers = peers
+        self._is_in_force = False
+
+    def begin(self) -> None:
+        """Let the node hear nothing, and end no connection. Call it before the kill."""
+        if not self._is_in_force:
+            self._run(["nft", "-f", "-"], _RULES.format(table=_TABLE, peers=", ".join(self._peers)))
+            self._is_in_force = True
+
+    def forget_connections(self) -> None:
+        """Destroy what the killed processes have left, which would send its rest later."""
+        to_peers = " or ".join(f"dst {peer}" for peer in self._peers)
+        self._run(["ss", "--kill", "--tcp", "--numeric", "state", "connected", f"( {to_peers} )"])
+
+    def end(self) -> None:
+        """Let the kernel answer again; it resets the connections that it does not know."""
+        if self._is_in_force:
+            self._run(["nft", "-f", "-"], render_removal(_TABLE, "ip"))
+            self._is_in_force = False
+
+    def _run(self, words: Sequence[str], text: str = "") -> None:
+        if not self._runner.is_elsewhere():
+            raise WorldFailed(f"the network of a node is gone ({self._runner.namespace})")
+        self._runner(words, text)
