@@ -32,16 +32,18 @@ def episode(*steps):
     return [{"f": "episode", "when": {"kind": "at", "time_s": 0.2}, "value": value}]
 
 
-@pytest.mark.long("variants", gate=["before-True-sim", "after-False-sim"])
+@pytest.mark.long("variants", gate=["*-sim-kill"])
+@pytest.mark.parametrize("how", ["kill", "power"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 @pytest.mark.parametrize(("side", "valid"), [("before", True), ("after", False)])
-def test_a_message_arrives_only_if_the_crash_comes_after_it(tmp_path, world, side, valid):
+def test_a_message_arrives_only_if_the_crash_comes_after_it(tmp_path, world, how, side, valid):
     """The first commit decides, and the coordinator never sends the second."""
-    faults = episode(f"crash-at-send n1 kill {side} store-1 commit 2")
+    faults = episode(f"crash-at-send n1 {how} {side} store-1 commit 2")
 
     result = run(tmp_path, "two_phases.py", "forgets its decision", world=world, faults=faults)
 
-    assert result.valid is valid
+    # The nodes have no files, so a power loss that breaks nothing proves nothing.
+    assert result.valid == ("unknown" if valid and how == "power" else valid)
     assert result.data["facts"]["episodes"]["crashes at messages"] == 1
     step = 'n1 crashed just after the send of "commit" to store-1'
     assert valid or step in result.data["evidence"][0]["circumstances"]

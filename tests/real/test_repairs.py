@@ -23,7 +23,7 @@ protocol = "redis"
 db = "{database}"
 worker.command = ["sh", "-c", '''{script}''']
 """
-WORKS = "while redis-cli -h {db-1} set key $(printf %0600d 1); do sleep 0.1; done"
+WORKS = "while timeout 0.3 redis-cli -h {db-1} set key $(printf %0600d 1); do sleep 0.1; done"
 
 
 def episode(system, steps):
@@ -108,7 +108,8 @@ def application(folder, script, steps, database="redis"):
 def test_a_dependency_is_repaired_unasked_while_its_worker_exits(database, require, tmp_path):
     """The worker has no port, and panics whenever its database is away."""
     require(database, "is the dependency")
-    steps = ["arm-disk db-1 power during write *.incr.aof 1", "await-crash", "restore db-1"]
+    steps = ["arm-disk db-1 power during write *.incr.aof 1", "await-crash"]
+    steps += ["sleep 400", "restore db-1"]
 
     result = application(tmp_path, f"{WORKS}; echo panic: no database; exit 1", steps, database)
 
