@@ -98,7 +98,10 @@ def test_an_answer_is_awaited_by_its_request(tmp_path, world, asked, crashes):
 @pytest.mark.parametrize("system", MISTAKES)
 def test_a_seed_learns_the_message_that_shows_a_bug(tmp_path, system):
     """The run replays exactly, and the program without the bug passes the same seed."""
-    plan = {"nemesis": ["episodes"], "drawn": {"kind": "messages"}}
+    drawn = {"kind": "messages"}
+    if system == "with_worker.py":
+        drawn = {"kind": "everyday faults", "entries": ["worker: crashes at messages"]}
+    plan = {"nemesis": ["episodes"], "drawn": drawn}
     results = ((seed, run(tmp_path, system, MISTAKES[system], seed=seed, **plan)) for seed in SEEDS)
 
     seed, failed = next((seed, result) for seed, result in results if result.valid is False)
