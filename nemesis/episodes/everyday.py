@@ -45,6 +45,8 @@ class Fault(NamedTuple):
     needs: tuple[str, ...]
     cost_s: float
     outlasts_leases: bool = False
+    turns: int = 1
+    """A cheap fault strikes again, because even a busy worker may be between two jobs."""
 
 
 _AT_MESSAGE: Final = "crash-at-next-message"
@@ -52,9 +54,9 @@ BURST: Final = Fault(NO_FAULT, "burst", (), 1)
 PARTITION: Final = Fault("partition", "cut", ("cut",), 3, outlasts_leases=True)
 POWER_LOSS: Final = Fault("power loss", "power", ("power",), 5)
 OF_OWN_SERVICES: Final = (
-    Fault("clean stop", "stop", ("stop",), 2),
+    Fault("clean stop", "stop", ("stop",), 3, turns=2),
     Fault("crashes at messages", _AT_MESSAGE, ("kill", _AT_MESSAGE), 4),
-    Fault("kill of one process", "kill-process", ("kill", "kill-process"), 3),
+    Fault("kill of one process", "kill-process", ("kill", "kill-process"), 3, turns=2),
     Fault("kill", "kill", ("kill",), 6),
     Fault("long pause", "pause", ("pause",), 0, outlasts_leases=True),
 )
@@ -134,7 +136,7 @@ def draw_entry(entry: Entry, node: str, rate_hz: float, random: RandomSource) ->
     # Own services lose the work that they hold. Users of a dependency get stuck while they wait,
     # and its lost replies strike them at work anyway.
     usual, other = (idle, busy) if entry.target.is_dependency else (busy, idle)
-    moments = author.pick([usual], [usual], [usual, other])
+    moments = [usual] * entry.fault.turns + author.pick([], [], [other])
     return [step for moment in moments for step in (*moment, *fault, "await-work")]
 
 

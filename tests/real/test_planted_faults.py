@@ -70,14 +70,14 @@ def test_the_store_without_a_bug_passes(
 
 @pytest.mark.parametrize("has_bug", [True, False])
 def test_only_a_simulated_seed_that_is_invalid_ends_early(tmp_path: Path, has_bug: bool) -> None:
-    """Its replay ends at the same moment. The seed without the bug gets to its last crash."""
+    """Its replay ends at the same moment. Without the bug, a wait and the last crash follow."""
     mistake = next(name for name, kind in fragile.MISTAKES.items() if kind == "wrong_clocks")
 
     result = run(tmp_path, "wrong_clocks", mistake if has_bug else "none", ends_early=True)
 
     [folder] = Store(tmp_path).runs()
     episodes = result.data["facts"]["episodes"]["episodes"]
-    assert (result.valid, episodes) == ((False, 1) if has_bug else (True, 2))
+    assert (result.valid, episodes) == ((False, 1) if has_bug else (True, 3))
     assert not has_bug or main(["replay", str(folder.path), f"--store={tmp_path}"]) == Exit.VALID
 
 

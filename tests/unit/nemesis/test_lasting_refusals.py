@@ -65,7 +65,11 @@ def test_one_stuck_workload_among_working_ones_is_no_calm(stuck):
 
     def ends(f, outcome):
         for kind in ("invoke", outcome):
-            refusals.see(Operation(process=0, type=kind, f=f, value=[["append", 1, 1]], error="no"))
+            refusals.see(
+                Operation(
+                    process=0, type=kind, f=f, value=[["append", 1, 1]], error="no", time_ns=0
+                )
+            )
 
     ends(stuck, "ok")
     refusals.count_from(0)

@@ -1,7 +1,7 @@
 """While the load goes on, a run can tell whether earlier work is done, and which is overdue."""
 
 from harness.generator import SECOND_NS
-from reprise import Promise, eventually, operation, read, unique
+from reprise import Promise, eventually, operation, read, result_of, unique
 from workloads.jobs import ExactlyOnce
 from workloads.promise.calls import Call
 from workloads.promise.definition import define
@@ -12,7 +12,7 @@ class Shipping(Promise):
     """Its rule is about the argument of its read."""
 
     order = operation(unique())
-    status = read(order.result)
+    status = read(result_of(order))
 
     @eventually(status)
     def is_shipped(self, status, number):
@@ -90,4 +90,4 @@ def test_a_read_with_an_argument_is_overdue_since_the_write_of_that_argument():
     assert not load.backlog.overdue(7 * SECOND_NS)
 
     call(load, 60, "status", 102, result="waiting")
-    assert load.backlog.overdue(7 * SECOND_NS).startswith("order 102 is waiting, 10 s after")
+    assert load.backlog.overdue(7 * SECOND_NS).endswith(", 10 s after the acknowledgement")

@@ -371,7 +371,9 @@ def test_a_seed_at_full_speed_does_not_make_up_for_them(found) -> None:
     single = msgspec.structs.replace(SCENARIO, nodes=1)
     mode = SearchMode(profiles=True, workloads=("counter+register+set",))
 
-    summary, _ = found(True, cut_off(), True, *[cut_off()] * 7, scenario=single, mode=mode)
+    runs = [True, cut_off(), cut_off(), True, *[cut_off()] * 6]
+
+    summary, _ = found(*runs, scenario=single, mode=mode)
 
     assert (summary.valid, summary.seeds) == ("unknown", 2)
 
