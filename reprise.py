@@ -1,6 +1,6 @@
 """The public API of Reprise: ``import reprise``. Every other module is internal and may change.
 
-* Systems: `System`, `Service`, `Node`, `Fail`, `BadReply`, `decoding`, and the clients
+* Systems: `System`, `Service`, `Node`, `Fail`, `Missing`, `BadReply`, `decoding`, and the clients
   `HttpClient`, `MySQLClient`, `PostgreSQLClient`, `RedisClient`.
 * Runs: `run`, `search`, `replay`, `shrink`, `Result`, `Answer`, `load`, `load_nights`, `check`,
   `load_history`, `Operation`, `HarnessError`, `find_project`.
@@ -27,6 +27,7 @@ _PLACES = {
     "BadReply": "cluster.systems.replies",
     "decoding": "cluster.systems.replies",
     "Fail": "cluster.systems.system",
+    "Missing": "cluster.systems.system",
     "Node": "cluster.systems.system",
     "Service": "cluster.systems.system",
     "System": "cluster.systems.system",

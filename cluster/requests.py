@@ -16,6 +16,8 @@ Durability = Literal["every", "data", "snapshot"]
 
 BAD_REPLY = "bad reply"
 """The code of a `Reply` if a system reported success with something that nobody wrote."""
+MISSING = "refused as missing"
+"""The code of a failure with which a system says that it lacks what was asked for."""
 FAILED_ASSERT = "failed assert"
 """The code of a `Reply` if an ``assert`` in the user's client has failed."""
 MISMATCH = "another value was found"

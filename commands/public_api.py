@@ -9,7 +9,7 @@ from cluster.systems.mariadb import Client as MySQLClient
 from cluster.systems.postgresql import Client as PostgreSQLClient
 from cluster.systems.redis import Client as RedisClient
 from cluster.systems.replies import BadReply, decoding
-from cluster.systems.system import Fail, Node, Service, System
+from cluster.systems.system import Fail, Missing, Node, Service, System
 from cluster.worlds.world import LinkFault, World
 from commands.campaign.project.lookup import find_project
 from commands.cli.programs import Result, check, explore, load, replay, run, search, shrink
@@ -75,6 +75,7 @@ __all__ = [
     "HttpClient",
     "Linearizability",
     "LinkFault",
+    "Missing",
     "MySQLClient",
     "Nemesis",
     "Node",

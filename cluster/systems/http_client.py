@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import re
+import time
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 from functools import cache
+from json import loads
 from typing import TYPE_CHECKING, Any, Final
 
 from cluster.systems.missing_library import with_remedy
 from cluster.systems.replies import decoding
-from cluster.systems.system import Fail, Node
+from cluster.systems.system import Fail, Missing, Node
 
 if TYPE_CHECKING:
     import ssl
@@ -18,6 +22,10 @@ if TYPE_CHECKING:
 _BODY_SHOWN: Final = 200
 _TIMEOUTS: Final = (408, 499)
 """Proxies also send these for a request that they have passed on."""
+_OF_LINES: Final = re.compile(r"ndjson|ldjson|jsonl|json-?lines|json-seq|stream\+json")
+"""The content types that have one document in each line."""
+_NOTICED_S: Final = 0.05
+"""A client may see that a node has ended before the run does."""
 
 
 class UnknownOutcome(Exception):
@@ -33,6 +41,8 @@ class HttpClient:
 
     refusals: Collection[int] = frozenset(range(400, 500)).difference(_TIMEOUTS)
     """The statuses with which the application says that a request had no effect."""
+    missing: Collection[int] = (404, 410)
+    """Those of them with which it says that it lacks what was asked for. They raise `Missing`."""
 
     def __init__(
         self,
@@ -46,6 +56,8 @@ class HttpClient:
         with with_remedy():
             import httpx  # noqa: PLC0415 - an extra, and slow to import
 
+        self._life_of_node = getattr(node, "life", None)
+        self._has_earlier_replies = getattr(node, "has_earlier_replies", False)
         self._not_sent = (httpx.ConnectError, httpx.ConnectTimeout)
         self._http = httpx.Client(
             base_url=httpx.URL(scheme="http", host=node.address, port=port or node.port),
@@ -77,6 +89,7 @@ class HttpClient:
 
         `answers` has results for statuses that are no errors here, such as ``{404: None}``.
         """
+        life = self._life_of_node() if self._life_of_node else None
         try:
             reply = self._http.request(method, path, json=json, params=params, headers=headers)
         except self._not_sent as error:
@@ -84,21 +97,49 @@ class HttpClient:
         if answers and reply.status_code in answers:
             return answers[reply.status_code]
         if reply.is_success:
-            return _decoded(reply)
+            return _decoded(reply) if self._has_earlier_replies else self._result_of(reply, life)
         words = f"{method} {path}: {reply.status_code} {reply.text[:_BODY_SHOWN]}"
-        raise Fail(words) if reply.status_code in self.refusals else UnknownOutcome(words)
+        if reply.status_code not in self.refusals:
+            raise UnknownOutcome(words)
+        is_missing = reply.status_code in self.missing and not self._has_earlier_replies
+        raise Missing(words) if is_missing else Fail(words)
+
+    def _result_of(self, reply: httpx.Response, life: object) -> Any:
+        """Return the body of a success whose request began in this `life` of the node."""
+        lines = _json_lines(reply)
+        result = _decoded(reply) if lines is None else lines
+        if self._life_of_node and not _has_length(reply) and reply.status_code != 204:
+            if lines is not None or type(result) in (int, float):  # a part looks like the whole
+                time.sleep(_NOTICED_S)
+            if life is None or self._life_of_node() != life:
+                raise UnknownOutcome("the reply has no length, and the node ended meanwhile")
+        return result
 
     def close(self) -> None:
         """Close the connection."""
         self._http.close()
 
 
+def _has_length(reply: httpx.Response) -> bool:
+    """Without one, the end of the connection ends the body, and a crash may have cut it short."""
+    return "content-length" in reply.headers or "transfer-encoding" in reply.headers
+
+
+def _json_lines(reply: httpx.Response) -> list[Any] | None:
+    """Return the documents of a body in JSON Lines, which some servers call JSON; else None."""
+    content_type = reply.headers.get("content-type", "").lower()
+    lines = [one for one in reply.content.replace(b"\x1e", b"").splitlines() if one.strip()]
+    if _OF_LINES.search(content_type) or ("json" in content_type and len(lines) > 1):
+        with suppress(ValueError):
+            return [*map(loads, lines)]
+    return None
+
+
 def _decoded(reply: httpx.Response) -> Any:
-    """Return the body of a success."""
+    """Return the body of a success as one document."""
     headers = reply.headers
     is_json = "json" in headers.get("content-type", "")
-    # Without these, the end of the connection ends the body, and a crash may have cut it short.
-    is_whole = "content-length" in headers or "transfer-encoding" in headers
+    is_whole = _has_length(reply)
     if not reply.content:
         expects_body = is_json or reply.request.method == "GET"
         if is_whole or reply.status_code == 204 or not expects_body:

@@ -26,12 +26,21 @@ class Fail(Exception):
     """
 
 
+class Missing(Fail):
+    """A `Fail` with which the node says that it lacks what was asked for, as with a 404."""
+
+
 class Node:
     """One node of a system: where it listens and where its files are.
 
     `data` is its disk, which loses unsynced data at a power loss. `folder` is kept with the run and
     never loses anything: configuration files belong there (`write`).
     """
+
+    life: Callable[[], object] | None = None
+    """For `HttpClient`: a value that changes with each crash; None while the node is down."""
+    has_earlier_replies = False
+    """Whether `HttpClient` takes replies as in the earlier release whose run is repeated."""
 
     def __init__(
         self,

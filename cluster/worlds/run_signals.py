@@ -53,6 +53,10 @@ class RunSignals(msgspec.Struct):
     """How long clients may be refused after an episode has undone its faults; 0: for any time."""
     has_jobs: bool = False
     """Whether the workload ``jobs`` runs, whose effects must go on within that time too."""
+    awaited_kinds: frozenset[str] = frozenset()
+    """The operations of promises that an episode waits for. The load prefers them."""
+    has_earlier_replies: bool = False
+    """See `cluster.systems.system.Node`."""
     is_drawn: bool = False
     """Whether a search has drawn the faults, so that they need not all strike."""
     lasting_exits: tuple[str, ...] = ()

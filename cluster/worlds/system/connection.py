@@ -16,9 +16,9 @@ from contextlib import suppress
 from typing import Any
 
 from cluster.masking.in_force import masked
-from cluster.requests import BAD_REPLY, FAILED_ASSERT, Reply, Request, ok, refused, unknown
+from cluster.requests import BAD_REPLY, FAILED_ASSERT, MISSING, Reply, Request, ok, refused, unknown
 from cluster.systems.replies import BadReply, check_result
-from cluster.systems.system import Fail, Node, Service, System
+from cluster.systems.system import Fail, Missing, Node, Service, System
 from cluster.systems.user_code import is_user_code
 from cluster.worlds.system.calls import CallThread, ProcessExit, call
 from cluster.worlds.system.client_programs import open_client
@@ -92,7 +92,9 @@ class SystemConnection:
                 BAD_REPLY, f"{self.node} answered with what nobody wrote: {masked(str(reply))}"
             )
         except Fail as failure:
-            return refused("failed", _one_line(failure))
+            return refused(
+                MISSING if isinstance(failure, Missing) else "failed", _one_line(failure)
+            )
         except Exception as error:  # noqa: BLE001 - a user's client may raise anything
             self._forget()
             self._raise_defect(error)

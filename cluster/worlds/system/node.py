@@ -139,6 +139,13 @@ class NodeSlot:
         self.incarnations.append(Incarnation(number, self.log_end(), began_ns=self.began_ns))
         return number
 
+    def life(self) -> object:
+        """See `Node.life`."""
+        if not self.running or self.intent or self.host.killed_by is not None:
+            return None
+        newest = self.incarnations[-1]
+        return newest.number, newest.lost_process_ns
+
     def is_given_up(self) -> bool:
         """Return whether waiting for the node is in vain; some exit while they wait for peers."""
         if self.damaged and time.monotonic_ns() > self.began_ns + DAMAGED_START_NS:

@@ -269,6 +269,7 @@ def _prepare_signals(
     signals: RunSignals, scenario: Scenario, load: _Load, clients: Clients, limits: RecoveryLimits
 ) -> None:
     signals.rules = clients.rules
+    signals.has_earlier_replies = clients.rules < EVERYDAY_RULES
     signals.lasting_exits = scenario.drawn.lasting_exits
     signals.messages_tried = scenario.drawn.messages_tried
     has_drawn_faults = bool(scenario.kind) and not scenario.faults
