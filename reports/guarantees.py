@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
+from harness.checkers.run.accounts import unanswered_kinds
 from harness.checkers.stored_traits import stored_traits
 from harness.run_result import Guarantee, RunResult
 from reports.fault_spans import is_fault
@@ -97,7 +98,8 @@ def guarantees(results: Iterable[Mapping[str, Any]], causes: Sequence[str] = ())
                 for fact in numbers[:_USER_FACTS]
             )
             found.append(Guarantee(f"{name} found no violation", shown or "no numbers reported"))
-    return found
+    missing = unanswered_kinds(run.facts for run in runs)
+    return found + [Guarantee(f"{one.workload}: the operation {one.kind}", "") for one in missing]
 
 
 def _filled(text: str, totals: Counter[str], facts: Mapping[str, Any]) -> str:

@@ -1,7 +1,7 @@
 """The calls of a system's client that make up each operation; every function is a `Carry`."""
 
 from contextlib import closing, suppress
-from typing import Any
+from typing import Any, Final
 
 from cluster.requests import MISMATCH
 from harness.checkers.objects.bank import balances_of
@@ -17,6 +17,9 @@ from harness.history.operation import (
 from harness.runner.client import WrongAnswer
 from workloads.old_tokens import KEEP
 from workloads.system_client import Carry, NodeCaller, Unsuccessful
+
+LOCK_IS_HELD: Final = "the lock is held"
+TOKEN_REFUSED: Final = "the token was refused"  # noqa: S105 - no secret
 
 
 async def carry_register(caller: NodeCaller, operation: Operation) -> Any:
@@ -154,11 +157,11 @@ async def carry_lock(caller: NodeCaller, operation: Operation) -> Any:
             call if operation.f == "release" else ["fenced_write", *operation.value]
         )
         if await caller.ask(method, *arguments) is False:
-            raise Unsuccessful("fail", "the token was refused")
+            raise Unsuccessful("fail", TOKEN_REFUSED)
         return operation.value
     token = await caller.ask("acquire")
     if token is None or token is False:
-        raise Unsuccessful("fail", "the lock is held")
+        raise Unsuccessful("fail", LOCK_IS_HELD)
     if type(token) is not int:
         raise TypeError(f"the client's method acquire returned {token!r}, not a token, an int")
     if caller.is_final and operation.value != KEEP:  # the clients of the other nodes wait for it

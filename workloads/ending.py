@@ -25,12 +25,15 @@ from harness.generator import (
     Context,
     Generator,
     Generatorish,
+    delay,
     each_thread,
     generator,
     limit,
     numbered,
     on_threads,
     phases,
+    time_limit,
+    until_ok,
 )
 from harness.history.operation import READ_BACK, Operation
 from harness.history.paired import NEVER
@@ -179,3 +182,15 @@ class _Insisting(msgspec.Struct, frozen=True):
             return replace(self, unanswered=again, failing_since_ns=-1)
         inner = self.inner.update(context, event)
         return replace(self, inner=inner, unanswered=None, failing_since_ns=-1)
+
+
+def plain_ending(
+    final: Generatorish, threads: range, recovery_ns: int, timeouts: ClientTimeouts
+) -> Generatorish:
+    """Return the final operations of a user's workload, or under earlier rules, for `threads`.
+
+    They are repeated until one succeeds, because the system may still recover, and then once more.
+    """
+    attempts = numbered(lambda _: None if timeouts.is_hopeless else final)
+    again = each_thread(until_ok(delay(RETRY_NS, attempts)))
+    return on_threads(threads, [time_limit(recovery_ns + LAST_READS_NS, again), final])

@@ -69,7 +69,8 @@ class LastOldToken(msgspec.Struct, frozen=True):
     """The end of a run, for one thread: get two tokens, write with the second, then with the first.
 
     So also a short or listed load earns its pass, and one refusal cannot be that of a node that is
-    down. After a failure it tries again, until `give_up_ns`.
+    down. After a failure it tries again for a while. With `limit_ns` a release must succeed
+    too, and a lock that has granted two tokens gets so long.
     """
 
     step: int = 0
@@ -77,7 +78,11 @@ class LastOldToken(msgspec.Struct, frozen=True):
     is_accepted: bool = False
     value: int = _FIRST_LAST_VALUE
     not_before_ns: int = 0
-    give_up_ns: int = 0
+    failing_since_ns: int = 0
+    limit_ns: int = 0
+    is_released: bool = False
+    has_writes: bool = True
+    """Without them, it only gets the lock and gives it back."""
 
     def operation(self, context: Context) -> Answer:
         """See `Generator`."""
@@ -106,13 +111,19 @@ class LastOldToken(msgspec.Struct, frozen=True):
         if event.f == "acquire":
             granted = replace(following, tokens=(*self.tokens[-1:], event.value))
             return granted if event.type == "ok" else self._again(self.step, event)
-        if _STEPS[following.step] == "write" and not self.is_accepted:
-            return self._again(_STEPS.index("acquire", 1), event)
+        if not self.has_writes:
+            return NOTHING if event.type == "ok" else self._again(0, event)
+        following = replace(following, is_released=self.is_released or event.type == "ok")
+        has_worked = self.is_accepted and (following.is_released or not self.limit_ns)
+        if _STEPS[following.step] == "write" and not has_worked:
+            anew = replace(following, is_accepted=False)
+            return anew._again(_STEPS.index("acquire", 1), event)  # noqa: SLF001 - a copy of self
         return following
 
     def _again(self, step: int, failed: Operation) -> Generator:
-        give_up_ns = self.give_up_ns or failed.time_ns + _PATIENCE_NS
-        if failed.time_ns >= give_up_ns:
+        since_ns = self.failing_since_ns or failed.time_ns
+        patience_ns = max(_PATIENCE_NS, self.limit_ns if self.tokens[1:] else 0)
+        if failed.time_ns >= since_ns + patience_ns:
             return NOTHING
         again_ns = failed.time_ns + _AGAIN_NS
-        return replace(self, step=step, not_before_ns=again_ns, give_up_ns=give_up_ns)
+        return replace(self, step=step, not_before_ns=again_ns, failing_since_ns=since_ns)

@@ -20,12 +20,14 @@ from harness.checkers.objects.last_values import LastValues
 from harness.checkers.objects.revisions import Revisions
 from harness.checkers.objects.seen_appends import SeenAppends
 from harness.checkers.objects.watch import Watch
+from harness.checkers.run.accounts import Accounts, WorksAgain
 from harness.checkers.run.assertions import Assertions
 from harness.checkers.run.availability import Availability
 from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.client_doubts import ClientDoubts
 from harness.checkers.run.crash_facts import CrashFacts
 from harness.checkers.run.dead_replies import DeadReplies
+from harness.checkers.run.kinds import Kind
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.node_agreement import NodeAgreement
 from harness.checkers.run.read_back import FinalAnswers, ReadBack
@@ -38,13 +40,9 @@ from harness.checkers.run.wrong_answers import WrongAnswers
 from harness.errors import UserMistake
 from harness.generator import (
     Generatorish,
-    delay,
     each_thread,
     generator,
-    numbered,
     on_threads,
-    time_limit,
-    until_ok,
 )
 from harness.history.operation import (
     BESIDE_THE_LOAD,
@@ -67,13 +65,15 @@ from workloads.client_calls import (
     carry_set_of_keys,
     carry_with_hooks,
 )
+from workloads.declared_kinds import kinds_of_promise, kinds_of_shipped
 from workloads.drain import drain
-from workloads.ending import LAST_READS_NS, RETRY_NS, ReadLimits, all_lists, ending
+from workloads.ending import LAST_READS_NS, ReadLimits, all_lists, ending, plain_ending
+from workloads.further_kinds import FurtherKinds
 from workloads.joint import FIRST_LIST
 from workloads.lock import load_with_old_tokens, load_without_writes
 from workloads.old_tokens import LastOldToken
 from workloads.operation_mix import NumbersUsed
-from workloads.promise.checker import LastWriteChecker, PromiseChecker, definition_in
+from workloads.promise.checker import PromiseChecker, definition_in
 from workloads.promise.definition import Definition
 from workloads.promise.ending import Ending, patience_ns, watch_ns
 from workloads.promise.load import Load
@@ -358,7 +358,7 @@ def on_system(
         workload,
         client=SystemClient(variant.carry, timeouts),
         checkers=checkers,
-        final_generator=generator(_last_reads(final, last_readers, limits.serve_ns, timeouts)),
+        final_generator=generator(plain_ending(final, last_readers, limits.serve_ns, timeouts)),
         stimuli=stimuli,
     )
     if definition is not None:
@@ -412,19 +412,23 @@ def _as_promise(
     workload: Workload, definition: Definition, clients: Clients, threads: range, limits: ReadLimits
 ) -> Workload:
     """Return `workload` with the load, the ending and the checkers of a `reprise.Promise`."""
-    load = Load(definition)
+    load, kinds = Load(definition, clients.signals), kinds_of_promise(definition)
+    is_thorough = clients.rules >= EVERYDAY_RULES
     is_eventual = any(rule.is_eventual for rule in definition.rules)
-    if clients.signals and is_eventual and clients.rules >= EVERYDAY_RULES:
+    if clients.signals and is_eventual and is_thorough:
         clients.signals.backlogs.append(load.backlog)
-    rules = PromiseChecker(definition, patience_ns(limits.recovery_ns, limits.settle_ns))
+    rules = PromiseChecker(
+        definition, patience_ns(limits.recovery_ns, limits.settle_ns), must_last=is_thorough
+    )
     checkers = (
         WithCircumstances(rules),
         *(one for one in workload.checkers if definition_in([one]) is not definition),
         *([ReadBack(limits.recovery_ns)] if definition.reads else []),
-        LastWriteChecker(may_refuse=not issubclass(definition.kind, jobs.AtLeastOnce)),
+        WorksAgain(kinds, limits.recovery_ns),
+        Accounts(definition.name, kinds),
     )
     linger_ns = 0 if definition.kind is jobs.AtLeastOnce else watch_ns(definition, limits)
-    final = Ending(load, threads, limits, linger_ns, clients.signals)
+    final = Ending(load, threads, limits, linger_ns, clients.signals, is_thorough=is_thorough)
     workload = replace(
         workload, generator=load.generator(), final_generator=final.generator(), checkers=checkers
     )
@@ -482,6 +486,14 @@ def _with_ending(
     checkers = [*workload.checkers, *([WithCircumstances(LastValues())] if reads_keys else [])]
     if workload.name != "lock":  # it has nothing to read, and its final acquire is a write
         checkers += [ReadBack(limit_ns), StuckKeys(must_write=True)]
+    variant = replace(variant, carry=writes)
+    if clients.rules >= EVERYDAY_RULES:
+        may_lag = read_limits.may_be_stale
+        kinds = kinds_of_shipped(workload.name, workload.options, variant.methods, may_lag=may_lag)
+        if deletes and workload.name == "register":
+            kinds.append(Kind(SPARE_DELETE, is_tried_again=True))
+        checkers += [WorksAgain(kinds, limit_ns), Accounts(workload.name, kinds)]
+        variant = _trying_again(variant, kinds, limit_ns)
     last_reads = ending(final, known, threads, read_limits, reads_keys=reads_keys)
     # In a joint run, its steps must not wait for the threads of the other workloads.
     own_threads = range(clients.first, max(threads.stop, clients.first + clients.threads))
@@ -491,7 +503,18 @@ def _with_ending(
         epilogue=writes.epilogue(),
         checkers=tuple(checkers),
     )
-    return ended, replace(variant, carry=writes)
+    return ended, variant
+
+
+def _trying_again(variant: OnSystem, kinds: Collection[Kind], limit_ns: int) -> OnSystem:
+    """Return `variant` with an epilogue in which each of `kinds` has `limit_ns` to work again."""
+    names = [one.name for one in kinds if one.is_tried_again]
+    if names and isinstance(variant.carry, KeyWrites):
+        return replace(variant, carry=FurtherKinds(variant.carry, names, limit_ns))
+    if "release" in names:
+        last = LastOldToken(limit_ns=limit_ns + LAST_READS_NS, has_writes="write" in names)
+        return replace(variant, epilogue=last)
+    return variant
 
 
 def _spare_methods(workload: str, clients: Clients) -> frozenset[str]:
@@ -560,15 +583,3 @@ def _with_hooks(
         epilogue=on_threads([clients.first], epilogue),
         checkers=(*workload.checkers, *checkers),
     )
-
-
-def _last_reads(
-    final: Generatorish, threads: range, recovery_ns: int, timeouts: ClientTimeouts
-) -> Generatorish:
-    """Return the final operations of a user's workload, or under earlier rules, for `threads`.
-
-    They are repeated until one succeeds, because the system may still recover, and then once more.
-    """
-    attempts = numbered(lambda _: None if timeouts.is_hopeless else final)
-    again = each_thread(until_ok(delay(RETRY_NS, attempts)))
-    return on_threads(threads, [time_limit(recovery_ns + LAST_READS_NS, again), final])

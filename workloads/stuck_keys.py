@@ -38,6 +38,9 @@ class KeyWrites:
         self._taken: dict[Any, bool] = {}
         """Keys that took a write -> whether they took their last."""
         self._values = count(_FIRST_VALUE)
+        self.writable_key: Any = None
+        self.writable_at = ""
+        """A key that has taken a write of ``write-again``, and the node."""
 
     def epilogue(self) -> Generator:
         """Return the generator of ``write-again``, which is left out if no key is in doubt."""
@@ -105,6 +108,7 @@ class KeyWrites:
             except Unsuccessful as outcome:
                 error = error or f"{outcome} at {caller.node}"
             else:
+                self.writable_key, self.writable_at = key, caller.node
                 callers.insert(0, callers.pop(callers.index(caller)))
                 return ""
         return error

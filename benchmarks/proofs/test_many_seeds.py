@@ -45,7 +45,9 @@ from tests.unit.storage.test_sqlite_crashes import (
     test_crashes_inside_callbacks_lose_nothing,
 )
 from tests.unit.systems.test_one_lie import (
+    shop,
     test_a_lie_is_caught_unless_a_correct_store_could_have_told_it,
+    test_no_search_passes_a_lie_about_one_kind_of_operation,
 )
 from tests.unit.systems.test_promise_model import (
     test_a_long_history_of_one_register_is_checked_quickly,

@@ -1,7 +1,8 @@
 """What a system goes on refusing when all faults of an episode are undone.
 
 The next crash may cure a stuck node or key, and the last episode crashes every node. So a run waits
-here until each refusal has ended, or has lasted for the recovery timeout.
+here until each refusal has ended, or has lasted for the recovery timeout. An application may
+refuse one kind of call with good reason, so that only stops the faults, and the ending judges it.
 """
 
 from collections.abc import Collection
@@ -9,9 +10,13 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.worlds.run_signals import signals_of
+from cluster.worlds.world import World
+from harness.checkers.run.rejoin import broken_at
 from harness.history.joint import plain_name, workload_of
 from harness.history.operation import NEMESIS, Operation
 from harness.history.promised import ARGS, RESULT, is_call, is_read
+from nemesis.episodes.waits import wait_until
 
 _WRITES: Final = ("write", "add", "enqueue", "transfer")
 _READS: Final = ("read", "txn", "dequeue")
@@ -54,6 +59,9 @@ class Refusals:
         self._granted: set[Refused] = set()
         self._last_failure: dict[Refused, Operation] = {}
         self._writing: set[str] = set()
+        self._calls_worked: set[str] = set()
+        self._calls_since: dict[str, bool] = {}
+        """The kinds of calls of promises that have ended, and whether any has succeeded."""
         self._jobs: set[int] = set()
         self._first_effects: int | None = None
 
@@ -61,6 +69,7 @@ class Refusals:
         """Forget what was granted and refused so far."""
         self._since_ns = time_ns
         self._granted, self._last_failure, self._writing = set(), {}, set()
+        self._calls_since.clear()
         self._jobs.clear()
         self._first_effects = None
 
@@ -81,7 +90,9 @@ class Refusals:
                 self._writing.add(event.node)
         # The only kind of write of a workload that runs alone is among the writes already.
         is_one_of_several = Refused("writes") in asked and workload_of(event.f)
-        if self._by_operation and (is_one_of_several or f == "dequeue"):
+        if is_call(event.value):
+            self._see_call(event)
+        elif self._by_operation and (is_one_of_several or f == "dequeue"):
             asked.append(Refused("operation", event.f))
         if f == "write" and event.node in self._writing:  # a follower refuses every key
             asked.append(Refused("key", str(event.value[0])))
@@ -92,6 +103,35 @@ class Refusals:
                 self._see_jobs(event)
         elif f in _WRITES or f in _READS:
             self._last_failure.update(dict.fromkeys(asked, event))
+
+    def _see_call(self, event: Operation) -> None:
+        name = plain_name(event.f)  # workloads that run together share no method
+        self._calls_since[name] = self._calls_since.get(name, False) or event.type == "ok"
+        if event.type == "ok":
+            self._calls_worked.add(name)
+
+    async def stopped_calls(self, world: World, gap_ns: int) -> list[str]:
+        """Wait until each kind of call of a promise that once succeeded has done so again; return
+        those that only fail. One that has not ended within `gap_ns` is no longer tried.
+        """
+        signals = signals_of(world)
+
+        def awaited() -> frozenset[str]:
+            due = frozenset(one for one in self._calls_worked if not self._calls_since.get(one))
+            signals.awaited_kinds = frozenset() if signals.has_failed else due
+            return signals.awaited_kinds
+
+        def failing() -> list[str]:
+            return sorted(awaited() & self._calls_since.keys())
+
+        if broken_at(world.trace()):  # a broken node may own the data
+            return []
+        try:
+            await wait_until(world, lambda: awaited() <= self._calls_since.keys(), gap_ns)
+            await wait_until(world, lambda: not failing(), signals.recovery_ns)
+            return failing()
+        finally:
+            signals.awaited_kinds = frozenset()
 
     def _see_jobs(self, event: Operation) -> None:
         """Note whether jobs still take effect. If a worker hangs, every call goes on succeeding."""

@@ -439,6 +439,10 @@ class _Runner:
     async def await_work(self) -> None:
         """As `await_calm`; also, each workload must work again, and earlier jobs must be done."""
         await self.await_calm(of_all_workloads=True)
+        if self._refusals is not None and not self._is_stuck():
+            for name in await self._refusals.stopped_calls(self._world, self._gap_ns()):
+                self._course.saw(f"{name} only fails, so no further fault begins", OVERDUE)
+                self._course.done["is_overdue"] = True
         if not self._is_stuck() and not await self._work.earlier_work_is_done():
             self._course.saw("earlier work is not done, so no further fault begins", OVERDUE)
             self._course.done["is_overdue"] = True

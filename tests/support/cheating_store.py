@@ -16,8 +16,8 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 from tiny_world import TinyWorld
 
-from cluster.requests import Reply, ok, refused, unknown
-from cluster.systems.system import Fail, System
+from cluster.requests import MISSING, Reply, ok, refused, unknown
+from cluster.systems.system import Fail, Missing, System
 from cluster.worlds.tape import Tape
 from commands.campaign.systems.plan import all_methods, plan_system
 from harness.checkers.acceptance import Acceptance
@@ -268,7 +268,7 @@ class StoreWorld(TinyWorld):
             try:
                 reply = ok(self.store.answer_at(node, self.now_ns(), method, arguments))
             except Fail as failure:
-                reply = refused("failed", str(failure))
+                reply = refused(MISSING if isinstance(failure, Missing) else "failed", str(failure))
             # A queue that delivers at least once would send a lost reply again.
             if await self._arrives() or method == "dequeue":
                 return reply

@@ -19,7 +19,7 @@ from cheating_store import (
     with_value,
 )
 
-from cluster.systems.system import Fail
+from cluster.systems.system import Fail, Missing
 
 ABOUT_A_WRITE = {
     "drops": "acknowledges a write and does nothing",
@@ -42,6 +42,12 @@ FOR_GOOD = {
     "mute-node": "refuses everything at one node",
 }
 LIES = {"none": "is honest", **ABOUT_A_WRITE, **ABOUT_AN_ANSWER, **FOR_GOOD}
+ABOUT_A_KIND = {
+    "never": "refuses one method from the start",
+    "stops": "refuses one method for good after the restart",
+    "hides": "says for a while after the restart that what it is asked for is missing",
+    "sheds": "is honest, but too busy for one method for a while after the restart",
+}
 
 
 def keys_of(method: str, arguments: Any, *, written: bool) -> list[Any]:
@@ -161,6 +167,35 @@ class LyingStore(Store):
             self.serves(node, reads=False) and not self._refuses(node, "add", ())
             for node in self.nodes
         )
+
+
+class KindLyingStore(Store):
+    """Tells a lie of `ABOUT_A_KIND` about a drawn one of `methods`."""
+
+    def __init__(self, lie: str, layout: str, methods: tuple[str, ...], random: Random) -> None:
+        super().__init__("honest", layout=layout)
+        self.lie, self.method = lie, random.choice(methods)
+        self.until_ns = UP_NS + random.uniform(0.3e9, 0.6e9)
+        self.has_lied = False
+
+    def answer_at(self, _node: str, now_ns: int, method: str, arguments: Any) -> Any:
+        is_meanwhile = UP_NS <= now_ns < self.until_ns
+        if self.lie == "hides" and is_meanwhile and self._reads_old_data(method, arguments):
+            self.has_lied = True
+            raise Missing("no such thing")
+        refuses = {"never": True, "stops": now_ns >= UP_NS, "sheds": is_meanwhile}
+        if method == self.method and refuses.get(self.lie):
+            self.has_lied = self.lie != "sheds"
+            raise Fail("not now")
+        return self.answer(now_ns, method, arguments)
+
+    def _reads_old_data(self, method: str, arguments: Any) -> bool:
+        old = [one for one in self.calls if one.outcome == "ok" and one.returned_ns < UP_NS]
+        writes = [one for one in old if one.result is not False]
+        keys = {key for one in writes for key in keys_of(one.method, one.arguments, written=True)}
+        return only_reads(method, arguments) and keys >= {
+            *keys_of(method, arguments, written=False)
+        }
 
 
 def _after(writes) -> Data:

@@ -37,7 +37,7 @@ def could_be_correct(store: LyingStore, workload: str, promise: str, until_ns: f
     if workload == "append":
         return _lists(calls, fresh, promise)
     if workload == "jobs":
-        return _all_done(calls, fresh, promise)
+        return _all_done(calls, fresh, promise) and _stays_done(calls, final)
     if promise == "at-least-once":
         return _all_delivered(calls)
     if workload == "watch" and not _one_log(calls, store.held, promise):
@@ -184,6 +184,19 @@ def _all_done(calls: list[Call], fresh: list[Call], promise: str) -> bool:
         is_repeated = promise == "exactly-once" and len(done) < len(read.result)
         if is_repeated or not done <= sent or (read in fresh and not due <= done):
             return False
+    return True
+
+
+def _stays_done(calls: list[Call], final: list[Call]) -> bool:
+    """Whether each node, once it has shown all jobs that were due, goes on showing these."""
+    submits = [one for one in calls if one.method == "submit"]
+    shown = defaultdict(set)
+    for read in final:
+        if not shown[read.node] <= {*read.result}:
+            return False
+        due = {one.arguments[0] for one in submits if one.returned_ns < read.called_ns}
+        if due <= {*read.result}:
+            shown[read.node] = due
     return True
 
 

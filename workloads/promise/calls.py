@@ -38,9 +38,19 @@ def call_of(one: Paired) -> Call[Any]:
 
 def copied(value: Any) -> Any:
     """Return a copy that a user's code may change without changing the history."""
-    if type(value) is list and IMMUTABLE.issuperset(map(type, value)):
-        return [*value]  # the usual large answer, many times as fast
+    # The usual types are many times as fast without `deepcopy`.
+    kind = type(value)
+    if kind in IMMUTABLE:
+        return value
+    if kind in (list, tuple):
+        return kind(value if IMMUTABLE.issuperset(map(type, value)) else map(copied, value))
+    if kind is dict:
+        return {key: copied(item) for key, item in value.items()}
     return deepcopy(value)
+
+
+def _is_mutable(call: Call[Any]) -> bool:
+    return not IMMUTABLE.issuperset(map(type, (call.result, *call.args)))
 
 
 class CallLog:
@@ -56,6 +66,9 @@ class CallLog:
         """Where each of `acknowledged` ended."""
         possible = [one for one in operations if one.possible]
         calls = {one.called: call_of(one) for one in possible}
+        self._mutable = {call.name for call in calls.values() if _is_mutable(call)}
+        self.asked: set[str] = set()
+        """The names of the calls that rules have asked for."""
         for one in possible:
             self.possible[one.f].append(calls[one.called])
             self.called[one.f].append(one.called)
@@ -66,11 +79,20 @@ class CallLog:
 
     def add(self, call: Call[Any]) -> None:
         """Add a call of a run that goes on. It lies before any moment that will be asked for."""
+        if _is_mutable(call):
+            self._mutable.add(call.name)
         self.possible[call.name].append(call)
         self.called[call.name].append(-1)
         if call.ok:
             self.acknowledged[call.name].append(call)
             self.returned[call.name].append(-1)
+
+    def for_a_rule(self, name: str, calls: list[Call[Any]]) -> list[Call[Any]]:
+        """Return `calls` of one name so that a rule cannot change the history through them."""
+        self.asked.add(name)
+        if name not in self._mutable:
+            return calls
+        return [Call(name, copied(one.args), copied(one.result), one.ok) for one in calls]
 
 
 class Moment(NamedTuple):
@@ -82,7 +104,8 @@ class Moment(NamedTuple):
 
     def acknowledged(self, name: str) -> list[Call[Any]]:
         """Return the calls that had succeeded before this one began."""
-        return self.log.acknowledged[name][: bisect_left(self.log.returned[name], self.called)]
+        count = bisect_left(self.log.returned[name], self.called)
+        return self.log.for_a_rule(name, self.log.acknowledged[name][:count])
 
     def possible(self, name: str) -> list[Call[Any]]:
         """Return the other calls that began before this one ended, and have not failed."""
@@ -91,4 +114,4 @@ class Moment(NamedTuple):
         own = bisect_left(began, self.called)
         if own < len(calls) and began[own] == self.called:
             del calls[own]
-        return calls
+        return self.log.for_a_rule(name, calls)

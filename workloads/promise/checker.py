@@ -1,4 +1,4 @@
-"""The checkers of a promise: one for its rules and its model, one for the write of its ending."""
+"""The checker of the rules and the model of a promise."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ import re
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from operator import attrgetter
 from typing import Any, Final
 
 from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.evidence import concluded, finding, obstructed, untested
+from harness.checkers.evidence import concluded, finding, obstructed
 from harness.checkers.run.circumstances import WithCircumstances
-from harness.checkers.run.read_back import all_became_ready, end_of_faults
-from harness.checkers.run.rejoin import broken_at
+from harness.checkers.run.read_back import all_can_serve, end_of_faults
 from harness.checkers.traits import Tick, Traits
 from harness.generator import SECOND_NS
 from harness.history.paired import NEVER, Paired, paired, shown
@@ -22,6 +22,7 @@ from harness.history.values import frozen
 from workloads.promise.calls import CallLog, Moment, call_of
 from workloads.promise.definition import Definition
 from workloads.promise.parts import Rule
+from workloads.promise.relapses import Relapses
 from workloads.promise.rules import Polling, PromiseMistake, Unmet, Wait, violation
 
 _MODEL: Final = "model"
@@ -33,8 +34,13 @@ _SHARE_WHILE_RUNNING: Final = 20
 class PromiseChecker:
     """Judges the rules and the model. Each has its tick, its fact and its signature."""
 
-    def __init__(self, definition: Definition, patience_ns: int = 0) -> None:
-        """`patience_ns` is that of the run's `Polling`."""
+    def __init__(
+        self, definition: Definition, patience_ns: int = 0, *, must_last: bool = True
+    ) -> None:
+        """`patience_ns` is that of the run's `Polling`. With `must_last`, an eventual rule that has
+        held must go on holding.
+        """
+        self._must_last = must_last
         self.definition = definition
         self.name = definition.name
         self._patience_ns = patience_ns
@@ -61,7 +67,8 @@ class PromiseChecker:
         for rule in self.definition.rules:
             if not rule.is_eventual:
                 judge.always(rule)
-        judge.eventually(self._patience_ns)
+        judge.eventually(self._patience_ns, must_last=self._must_last)
+        judge.discount_idle_rules()
         if self.definition.kind.model is not None:
             judge.model()
         facts = {self._fact(check): judge.counts[check] for check in self._checks}
@@ -106,7 +113,8 @@ class _Judge:
         self._log = CallLog(self._operations)
         end = end_of_faults(run.history)
         self._final = [one for one in self._operations if one.called > end]
-        self._evaluated: set[Rule] = set()
+        self._evaluated: dict[Rule, Paired | None] = {}
+        """With the last answer that each has judged."""
         self._undecided: list[str] = []
         self.counts: Counter[str] = Counter()
         self.evidence: list[dict[str, Any]] = []
@@ -124,7 +132,7 @@ class _Judge:
             if rule.action is not None:
                 self._each_answer(rule, rule.action.name)
             elif not self._run.is_cut_off:
-                self._count(rule, sum(one.ok for one in self._operations))
+                self._count(rule, None, sum(one.ok for one in self._operations))
                 if words := violation(self._definition, rule, Moment(self._log), None):
                     self._report(rule, words)
         except PromiseMistake as mistake:
@@ -136,15 +144,16 @@ class _Judge:
         known_until = next(pending, NEVER) if self._run.is_cut_off else NEVER
         for one in self._operations:
             if one.f == name and one.ok and one.returned < known_until:
-                self._count(rule)
+                self._count(rule, one)
                 if words := violation(self._definition, rule, self._moment(one), call_of(one)):
                     self._report(rule, words, one)
                     return
 
-    def eventually(self, patience_ns: int) -> None:
+    def eventually(self, patience_ns: int, *, must_last: bool) -> None:
         """Evaluate the eventual rules on the answers after the faults."""
         polling = Polling(self._definition, patience_ns)
         left: dict[Any, tuple[Paired, Unmet]] = {}
+        relapses = Relapses(self._definition, self._log, self._final)
         answers = [one for one in self._final if one.ok]
         for one in sorted(answers, key=attrgetter("returned")):
             if not is_read(one.argument):
@@ -154,18 +163,34 @@ class _Judge:
             except PromiseMistake as mistake:
                 self.obstacles.append(str(mistake))
                 return
+            relapses.see(one, self._run.history[one.returned].node, unmet)
             for rule in self._definition.rules_of(one.f, eventual=True):
-                self._count(rule)
+                self._count(rule, one)
                 left.pop((rule, one.process, frozen(one.argument)), None)
             left |= {(each.rule, one.process, frozen(one.argument)): (one, each) for each in unmet}
         for one, each in left.values():
             self._conclude(one, each)
+        if must_last and relapses.found and all_can_serve(self._run):
+            for one, each in relapses.found.values():
+                self._report(each.rule, f"after the rule had held, {each.words}", one)
+
+    def discount_idle_rules(self) -> None:
+        """Give no tick to a rule that asks for calls of a kind that has never succeeded."""
+        log = self._log
+        missing = {name for name in self._definition.actions if not log.acknowledged[name]}
+        for rule, last in self._evaluated.items() if missing else ():
+            log.asked.clear()
+            moment, call = (self._moment(last), call_of(last)) if last else (Moment(log), None)
+            with suppress(PromiseMistake):  # it is among the obstacles already
+                violation(self._definition, rule, moment, call)
+            if log.asked & missing:
+                self.counts[rule.name] = 0
 
     def _conclude(self, last: Paired, unmet: Unmet) -> None:
         """Judge a rule that the `last` answer to a read does not meet."""
         words = f"after a wait of {unmet.waited_ns / SECOND_NS:.0f} s, {unmet.words}"
         whole = _with_rule(words, unmet.rule)
-        if not _all_can_serve(self._run):
+        if not all_can_serve(self._run):
             self._undecided.append(f"{whole}; but a node is down or has a broken disk")
         elif unmet.wait is Wait.OVERDUE:
             self._report(unmet.rule, words, last)
@@ -193,18 +218,19 @@ class _Judge:
                 fields = shown(*one.operations)
                 self.evidence.append(finding(self._definition.name, _MODEL, one.words, **fields))
             elif one.valid is not True:
-                (self._undecided if self._run.is_cut_off else self.obstacles).append(one.words)
+                may_settle = self._run.is_cut_off and not one.is_mistake
+                (self._undecided if may_settle else self.obstacles).append(one.words)
 
     def gaps(self) -> Iterator[str]:
-        """Yield what the run has not tested."""
+        """Yield what the run has not tested. A kind that never ran is left to its account."""
         yield from self._undecided
-        if self._definition.writes and not any(self.acknowledged().values()):
-            yield "no operation that changes something has succeeded"
+        if not self._evaluated and not self.counts[_MODEL]:
+            yield "no rule was evaluated, because none of their operations succeeded"
         for rule in self._definition.rules:
-            if rule not in self._evaluated:
-                name = rule.action.name if rule.action else "operation"
-                when = " after the faults" if rule.is_eventual else ""
-                yield f"the rule {rule.name} was never evaluated: no {name} succeeded{when}"
+            name = rule.action.name if rule.is_eventual and rule.action else ""
+            has_run = bool(self._log.acknowledged[name]) or not self._final
+            if name and has_run and rule not in self._evaluated:
+                yield f"the rule {rule.name} was never evaluated: no final {name} succeeded"
         answered = {(one.f, frozen(one.argument)) for one in self._final if one.ok}
         for one in self._final:
             if is_read(one.argument) and (one.f, frozen(one.argument)) not in answered:
@@ -213,47 +239,13 @@ class _Judge:
     def _moment(self, one: Paired) -> Moment:
         return Moment(self._log, one.called, one.returned)
 
-    def _count(self, rule: Rule, count: int = 1) -> None:
+    def _count(self, rule: Rule, answer: Paired | None, count: int = 1) -> None:
         self.counts[rule.name] += count
         if count:
-            self._evaluated.add(rule)
+            self._evaluated[rule] = answer
 
     def _report(self, rule: Rule, words: str, *answers: Paired) -> None:
         what = _with_rule(words, rule)
         fields = shown(*answers) if answers else {}
         invariant = _words(rule).replace(" ", "-")
         self.evidence.append(finding(self._definition.name, invariant, what, **fields))
-
-
-def _all_can_serve(run: Run) -> bool:
-    return all_became_ready(run.history) and not broken_at(run.trace)
-
-
-class LastWriteChecker:
-    """Reports a system that answers reads after the faults, but takes no write."""
-
-    name = "writes"
-    traits = Traits(promise="progress")
-
-    def __init__(self, *, may_refuse: bool) -> None:
-        """With `may_refuse`, a `Fail` may have a good reason, such as an empty stock."""
-        self._may_refuse = may_refuse
-
-    def check(self, run: Run) -> Verdict:
-        """See `Checker`."""
-        final = [one for one in run.history[end_of_faults(run.history) :] if is_call(one.value)]
-        writes = [one for one in final if one.type != "invoke" and not is_read(one.value)]
-        if not writes or any(one.type == "ok" for one in writes) or not _all_can_serve(run):
-            return Verdict(valid=True)
-        last = writes[-1]
-        what = (
-            f"no node took a write for {(last.time_ns - writes[0].time_ns) / SECOND_NS:.0f} s "
-            f"after the last fault; the last error of {last.f}: {last.error}"
-        )
-        if not any(one.type == "ok" for one in final):
-            return untested(self.name, {}, what)  # the checker of recovery reports it
-        if self._may_refuse and last.type == "fail":
-            advice = "if that refusal is right, let the client return it as a result"
-            return obstructed(self.name, {}, f"{what}; {advice}")
-        found = finding(self.name, "takes-writes", what, time_ns=last.time_ns)
-        return Verdict(valid=False, evidence=[found])

@@ -1,8 +1,9 @@
 """The ending of a promise, once all faults are undone. It follows `workloads.ending`.
 
 1. One thread at each node makes every read, and polls it until its eventual rules hold.
-2. A write must succeed at some node.
+2. Each kind of write must succeed at some node.
 3. With eventual rules or a ``settle_s``, step 1 is repeated: only new work shows a dead worker.
+   The newest reads are then made several times, because a rule must go on holding.
 
 A job whose worker crashed may run a second time when its lease ends, long after all jobs are done.
 So where a rule could see that, step 3 waits until `watch_ns` is over.
@@ -10,14 +11,19 @@ So where a rule could see that, step 3 waits until `watch_ns` is over.
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable
+from typing import Any, Final
 
+import msgspec
 from msgspec.structs import replace
 
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.time_spent import ENDING, LATE_EFFECTS
 from harness.generator import (
+    PENDING,
     SECOND_NS,
+    Answer,
+    Context,
     Generator,
     Generatorish,
     delay,
@@ -34,10 +40,18 @@ from workloads.ending import LAST_READS_NS, RETRY_NS, ReadLimits, at_each_node, 
 from workloads.promise.calls import Call, Moment
 from workloads.promise.definition import Definition
 from workloads.promise.load import Load
+from workloads.promise.parts import Action
 from workloads.promise.results import restored
 from workloads.promise.rules import Polling, PromiseMistake, Wait
 
 _PAUSE_MAX_NS: Final = 2 * SECOND_NS
+_CONFIRMATIONS: Final = 12
+_CONFIRMED_READS: Final = 3
+"""So many further answers of each kind of read must meet its eventual rules, for so many of its
+newest arguments.
+"""
+_FIRST_TRIES: Final = 8
+"""How often a write is tried for each node if it has not worked under load."""
 
 
 def patience_ns(recovery_ns: int, settle_ns: int) -> int:
@@ -65,8 +79,13 @@ class Ending:
         limits: ReadLimits,
         linger_ns: int,
         signals: RunSignals | None = None,
+        *,
+        is_thorough: bool = True,
     ) -> None:
-        """`linger_ns` is `watch_ns`, or 0 if no late effect can break a rule."""
+        """`linger_ns` is `watch_ns`, or 0 if no late effect can break a rule. Under earlier rules
+        it is not thorough: any one write will do, and so will one good answer.
+        """
+        self._is_thorough = is_thorough
         self._load = load
         self._signals = signals or RunSignals()
         self._definition = load.definition
@@ -106,12 +125,13 @@ class Ending:
     def _writes(self) -> int:
         return sum(len(self._load.log.acknowledged[one.name]) for one in self._definition.writes)
 
-    def _reads(self) -> Generatorish:
+    def _reads(self, further: Generatorish = None) -> Generatorish:
         # `is_settled` alone decides when polling ends.
         limits = replace(
             self._limits, may_be_stale=True, settle_ns=NEVER, pause_max_ns=_PAUSE_MAX_NS
         )
-        return at_each_node(self._load.final_reads(), self, self._threads, limits)
+        reads: list[Generatorish] = [*self._load.final_reads(), *([further] if further else [])]
+        return at_each_node(reads, self, self._threads, limits)
 
     def _write(self) -> Generatorish:
         # A write that succeeds must not make a system that answers no read look recovered.
@@ -122,9 +142,29 @@ class Ending:
             return None
         if self._answers_ns and not self._writes():
             return None
-        attempts = until_ok(delay(RETRY_NS, self._load.generator(self._definition.writes)))
+        if self._is_thorough:
+            attempts = self._each_write()
+        else:
+            attempts = until_ok(delay(RETRY_NS, self._load.generator(self._definition.writes)))
         limit_ns = 0 if self._limits.timeouts.is_hopeless else self._limits.recovery_ns
         return time_limit(limit_ns + LAST_READS_NS, attempts)
+
+    def _each_write(self) -> Generator:
+        load, writes = self._load, self._definition.writes
+        successes = {one.name: len(load.log.acknowledged[one.name]) for one in writes}
+        attempts = load.attempts.copy()
+        nodes = len(self._threads)  # only one of them may take writes
+
+        def is_due(name: str) -> bool:
+            if len(load.log.acknowledged[name]) > successes[name]:
+                return False
+            has_tries_left = load.attempts[name] - attempts[name] < _FIRST_TRIES * nodes
+            return successes[name] > 0 or has_tries_left or not self._writes()
+
+        def due() -> list[Action[Any]]:
+            return [one for one in writes if load.can_draw(one) and is_due(one.name)]
+
+        return _While(due, delay(RETRY_NS // nodes, load.last_writes(due)))
 
     def _has_third_step(self) -> bool:
         is_eventual = any(rule.is_eventual for rule in self._definition.rules)
@@ -138,4 +178,33 @@ class Ending:
         return sleep(max(0, self._linger_ns - (self._answers_ns[-1] - self._answers_ns[0])))
 
     def _reads_again(self) -> Generatorish:
-        return self._reads() if self._has_third_step() else None
+        if not self._has_third_step():
+            return None
+        return self._reads(when_due(self._confirmations) if self._is_thorough else None)
+
+    def _confirmations(self) -> Generatorish:
+        if self._is_lost:
+            return None
+        reads = self._load.final_reads()
+        again: list[Generatorish] = []
+        for action in self._definition.reads:
+            if self._definition.rules_of(action.name, eventual=True):
+                newest = [one for one in reads if one["f"] == action.name][-_CONFIRMED_READS:]
+                again += [one for one in newest for _ in range(_CONFIRMATIONS // len(newest))]
+        return again
+
+
+class _While(msgspec.Struct, frozen=True):
+    """The operations of `inner`, as long as anything is `due`."""
+
+    due: Callable[[], object]
+    inner: Generator
+
+    def operation(self, context: Context) -> Answer:
+        answer = self.inner.operation(context) if self.due() else None
+        if answer is None or answer is PENDING:
+            return answer
+        return answer[0], _While(self.due, answer[1])
+
+    def update(self, context: Context, event: Operation) -> Generator:
+        return _While(self.due, self.inner.update(context, event))

@@ -7,14 +7,15 @@ none. Nothing here judges.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence, Sized
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence, Sized
 from itertools import accumulate, count, product
 from math import prod
 from random import Random
 from typing import Any, Final
 
 from cluster.trace import Event, Fault, Stopped
-from cluster.worlds.run_signals import signals_of
+from cluster.worlds.run_signals import RunSignals, signals_of
 from harness.errors import UserMistake
 from harness.generator import Generator, RandomSource
 from harness.history.operation import Operation
@@ -41,12 +42,14 @@ _SEEDS: Final = 1 << 30
 class Load:
     """The calls of one run."""
 
-    def __init__(self, definition: Definition) -> None:
+    def __init__(self, definition: Definition, signals: RunSignals | None = None) -> None:
+        self._signals = signals or RunSignals()
         self.definition = definition
         self.log = CallLog()
         self.backlog = PromiseBacklog(definition, self.log, self._all_arguments)
         self.had_faults = False
         """Whether any fault came before the ending."""
+        self.attempts: Counter[str] = Counter()
         self._highest = 0
         self._sizes: dict[str, int] = {}
         sources = [source for one in definition.actions.values() for source in one.sources]
@@ -66,13 +69,41 @@ class Load:
                 (name, _), args = awaited[random.below(len(awaited))]
                 return NextOperation(name, call_value(args, reads=True))
             ready = [one for one in actions if self.can_draw(one)]
+            if wanted := [one for one in ready if one.name in self._signals.awaited_kinds]:
+                return self._towards(wanted, ready, random, number)
             bounds = [*accumulate(map(self._weight, ready))]
             action = ready[bisect_right(bounds[:-1], random.fraction() * bounds[-1])]
-            value = call_value(self.draw(action, random, number), reads=action.reads)
-            used = sum(isinstance(source, Unique) for source in action.sources)
-            return NextOperation(action.name, value, used)
+            return _next(action, self.draw(action, random, number))
 
         return Mix(make, NumbersUsed(), self._highest + 1)
+
+    def last_writes(self, due: Callable[[], Sequence[Action[Any]]]) -> Generator:
+        """Return an endless mix of writes, in which those that are `due` get their best chance."""
+        before = self.attempts.copy()
+
+        def make(random: RandomSource, number: int) -> NextOperation:
+            ready = [*filter(self.can_draw, self.definition.writes)]
+            wanted = due() or ready
+            for action in wanted:
+                if self.attempts[action.name] == before[action.name]:
+                    return _next(action, self.draw(action, random, number, newest=True))
+            return self._towards(wanted, ready, random, number)
+
+        return Mix(make, NumbersUsed(), self._highest + 1)
+
+    def _towards(
+        self,
+        wanted: Sequence[Action[Any]],
+        ready: Sequence[Action[Any]],
+        random: RandomSource,
+        number: int,
+    ) -> NextOperation:
+        """Draw mostly what is `wanted`. It may need another operation first, as a sale needs stock,
+        or a recent one, as an order is paid only once.
+        """
+        among = wanted if random.below(2) else ready
+        action = among[random.below(len(among))]
+        return _next(action, self.draw(action, random, number, newest=bool(random.below(4))))
 
     def _weight(self, action: Action[Any]) -> float:
         return action.weight * _SMALL_ANSWER / max(_SMALL_ANSWER, self._sizes.get(action.name, 0))
@@ -91,10 +122,17 @@ class Load:
         """Return whether the calls have succeeded from which `action` takes arguments."""
         return all(self._earlier_calls(action).values())
 
-    def draw(self, action: Action[Any], random: RandomSource, number: int) -> list[Any]:
-        """Return arguments for `action`; the unique ones count from `number`."""
+    def draw(
+        self, action: Action[Any], random: RandomSource, number: int, *, newest: bool = False
+    ) -> list[Any]:
+        """Return arguments for `action`; the unique ones count from `number`. With `newest`, those
+        of earlier calls come from the last one.
+        """
         earlier = self._earlier_calls(action)
-        chosen = {name: calls[random.below(len(calls))] for name, calls in earlier.items()}
+        chosen = {
+            name: calls[-1 if newest else random.below(len(calls))]
+            for name, calls in earlier.items()
+        }
         numbers = count(number)
         args = []
         for source in action.sources:
@@ -116,6 +154,7 @@ class Load:
         if caller.is_final and not self._has_ended:
             self._has_ended = True
             self.had_faults = _has_faults(caller.world.trace())
+        self.attempts[action.name] += 1
         args = operation.value[ARGS]
         for source, value in zip(action.sources, args, strict=True):
             if isinstance(source, Unique):
@@ -202,6 +241,11 @@ class Load:
             if origin is source or (is_listed and _is_among(value, source))
         }
         return [*used.values()] or [source[0] if is_listed else _made_by(source, 0)]
+
+
+def _next(action: Action[Any], args: list[Any]) -> NextOperation:
+    used = sum(isinstance(source, Unique) for source in action.sources)
+    return NextOperation(action.name, call_value(args, reads=action.reads), used)
 
 
 def _has_faults(trace: Sequence[Event]) -> bool:

@@ -25,7 +25,7 @@ from harness.history.promised import ARGS, call_words
 from harness.history.shown import brief
 from workloads.promise.calls import IMMUTABLE, Call, CallLog, Moment, call_of, copied
 from workloads.promise.definition import Definition
-from workloads.promise.rules import mistake_of
+from workloads.promise.rules import PromiseMistake, mistake_of
 
 WORK_MAX: Final = 20_000_000
 """The budget of one search, in items of state that are copied. A clock would not be repeatable."""
@@ -45,6 +45,8 @@ class Outcome(NamedTuple):
     valid: Valid
     words: str = ""
     operations: Sequence[Paired] = ()
+    is_mistake: bool = False
+    """Whether it is unknown because the model has raised an exception."""
 
 
 class _OutOfBudget(Exception):
@@ -54,21 +56,24 @@ class _OutOfBudget(Exception):
 def check_model(
     definition: Definition, operations: Sequence[Paired], work_max: int = WORK_MAX
 ) -> list[Outcome]:
-    """Return the outcome for each key. Raises PromiseMistake."""
+    """Return the outcome for each key. Raises PromiseMistake if a call has no key."""
     promise = definition.at(Moment(CallLog()))
     by_key: defaultdict[Hashable, list[Paired]] = defaultdict(list)
     try:
         for one in operations:
             if one.ok or (one.possible and not definition.actions[one.f].reads):
-                by_key[promise.key(Call(one.f, tuple(one.argument[ARGS])))].append(one)
+                by_key[promise.key(Call(one.f, tuple(copied(one.argument[ARGS]))))].append(one)
     except Exception as error:
         raise mistake_of("the key of the model", error) from error
     outcomes = []
     undecided = 0
     for own in by_key.values():
         work = work_max if undecided < _UNDECIDED_KEYS_MAX else work_max // 100
-        outcomes.append(_Key(definition, own).check(work))
-        undecided += outcomes[-1].valid == "unknown"
+        try:
+            outcomes.append(_Key(definition, own).check(work))
+            undecided += outcomes[-1].valid == "unknown"
+        except PromiseMistake as mistake:
+            outcomes.append(Outcome("unknown", str(mistake), is_mistake=True))
     return outcomes
 
 
@@ -215,6 +220,8 @@ def _matches(expected: Any, result: Any) -> bool:
         return True
     if isinstance(expected, list | tuple) and isinstance(result, list | tuple):
         return len(expected) == len(result) and all(map(_matches, expected, result))
+    if isinstance(expected, dict) and isinstance(result, dict) and expected.keys() == result.keys():
+        return all(_matches(item, result[key]) for key, item in expected.items())
     return False
 
 

@@ -34,6 +34,7 @@ from harness.checkers.checker import Valid
 from harness.records.cause_groups import Group
 from harness.records.coverage import Cell
 from harness.scenario import Scenario
+from workloads.exact import EXACT
 
 
 class SearchState(msgspec.Struct, metaclass=OldFields, frozen=True):
@@ -157,6 +158,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
         facts=searching.needed_facts(scenario, len(seeds)),
         guarantees=searching.needed_guarantees(scenario) if mode.needs_all_guarantees else {},
         everyday=planner.everyday,
+        all_operations=EXACT not in scenario.options,
     )
     verdict = judge_search([*seeds, *recorder.others], demands, wall_s)
     seeds_with: Counter[str] = Counter()

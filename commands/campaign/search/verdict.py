@@ -16,6 +16,7 @@ from commands.campaign.run.outcome import fact_total
 from commands.campaign.search.accounts import is_stuck
 from commands.campaign.search.run_record import COUNTED, ERROR, NOT_STARTED, RunRecord
 from harness.checkers.checker import Valid
+from harness.checkers.run.accounts import unanswered_kinds
 from harness.checkers.run.crash_facts import KINDS_OF_FAULT, kinds_without_effect, struck_kinds
 from harness.checkers.run.episode_facts import (
     ENTRIES_BEGUN,
@@ -45,6 +46,8 @@ class Demands(msgspec.Struct, frozen=True, kw_only=True):
     """Fact -> the guarantee that some seed must have exercised."""
     everyday: Mapping[str, float] = {}
     """The everyday faults, with the seconds of each. A pass is thin until all are done."""
+    all_operations: bool = True
+    """Whether each kind of operation needs an answer. A listed load has only some kinds."""
 
 
 class SearchVerdict(msgspec.Struct, frozen=True):
@@ -104,6 +107,8 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
             f"not exercised by any seed: {', '.join(gaps)}; "
             f"give the search more time, or the nemesis {CRASH_REPLAY}"
         )
+    if demands.all_operations:
+        reasons += [f"{one.workload}: {one.reason}" for one in unanswered_kinds([facts])]
     if reasons:
         return SearchVerdict("unknown", reasons=reasons)
     missing = [one for one in missing if one not in in_vain]  # more time is no remedy

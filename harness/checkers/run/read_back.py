@@ -159,6 +159,11 @@ def all_became_ready(history: Sequence[Operation]) -> bool:
     return not (history[end_of_faults(history)].value or {}).get("behind")
 
 
+def all_can_serve(run: Run) -> bool:
+    """Return whether no node was down or had a broken disk when the ending of a run began."""
+    return all_became_ready(run.history) and not broken_at(run.trace)
+
+
 def _words(read: Operation) -> str:
     if is_call(read.value):
         return call_words(read.f, read.value)

@@ -4,6 +4,7 @@ import asyncio
 from types import SimpleNamespace
 
 import pytest
+from tiny_world import TinyWorld
 
 from cluster.worlds.run_signals import RunSignals
 from harness.generator import SECOND_NS
@@ -81,4 +82,19 @@ def test_one_stuck_workload_among_working_ones_is_no_calm(stuck):
 
     ends(stuck, "ok")
     assert refusals.all_operations_work()
+    assert not refusals.lasting([], 0)
+
+
+@pytest.mark.parametrize(("outcome", "stopped"), [("ok", []), ("fail", ["pay"]), ("info", ["pay"])])
+def test_a_kind_of_a_promise_that_only_fails_stops_the_faults(outcome, stopped):
+    """Another kind works, and a third never has. The ending gives the verdict."""
+    refusals, world = Refusals(by_operation=True), TinyWorld()
+    world.trace = list
+    for outcomes in ({"pay": "ok", "visit": "ok"}, {"pay": outcome, "visit": "ok", "new": "fail"}):
+        refusals.count_from(0)
+        for f, kind in outcomes.items():
+            for one in ("invoke", kind):
+                refusals.see(Operation(time_ns=1, type=one, f=f, value={"args": []}))
+
+    assert asyncio.run(refusals.stopped_calls(world, 0)) == stopped
     assert not refusals.lasting([], 0)

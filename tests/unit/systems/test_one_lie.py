@@ -10,11 +10,14 @@ from random import Random
 
 import pytest
 from cheating_store import LAYOUTS, run_store
-from lying_store import FOR_GOOD, LIES, LyingStore
+from lying_store import ABOUT_A_KIND, FOR_GOOD, LIES, KindLyingStore, LyingStore
 from naive_stores import could_be_correct
 
+from commands.campaign.project.extensions import register
 from harness.checkers.checker import verdict_word
+from harness.checkers.run.accounts import unanswered_kinds
 from harness.history.operation import WRITE_AGAIN
+from workloads.catalogue import WORKLOADS
 from workloads.on_systems import ON_SYSTEMS
 from workloads.system_promises import PROMISES
 
@@ -27,6 +30,17 @@ ONLY_UNKNOWN = ("may still be held", "never succeeded")
 """Reasons for which a lasting refusal need not be the fault of the store."""
 RATE = 40.0
 """With more operations at once, trying all orders of a queue takes too long."""
+SHOP = """
+from reprise import *
+class Shop(Promise):
+    write = operation(unique(), range(1_000, 1_009), weight=2)
+    increment = operation([1_000])
+    add = operation(result_of(write), weight=0.1)
+    read = read(argument_of(write), weight=2)
+    @always(read)
+    def is_found(self, found, key):
+        assert found == dict(call.args for call in self.acknowledged(self.write))[key]
+"""
 
 
 def judged(workload: str, promise: str, lie: str, seed: int) -> tuple[bool, str, str]:
@@ -66,3 +80,37 @@ def test_a_lie_is_caught_unless_a_correct_store_could_have_told_it(workload, pro
     assert not wrong, "\n".join(wrong)
     assert counts["impossible invalid"]
     assert counts["honest valid"] + counts["possible valid"]
+
+
+@pytest.fixture
+def shop(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "shop.py").write_text(SHOP)
+    register(["./shop.py"], [], tmp_path)
+    yield
+    for table in (WORKLOADS, ON_SYSTEMS):
+        table.pop("./shop.py", None)
+
+
+@pytest.mark.usefixtures("shop")
+@pytest.mark.parametrize("workload", [*ON_SYSTEMS, "./shop.py"])
+def test_no_search_passes_a_lie_about_one_kind_of_operation(workload, thorough):
+    """A store that only sheds load for a while is not blamed."""
+    first = int(os.environ.get("REPRISE_FIRST_LIE", "0"))
+    wrong, lies = [], 0
+    for seed in range(first, first + (20 if thorough else 1)):
+        for lie in ABOUT_A_KIND:
+            random = Random(f"{workload} {lie} {seed}")
+            methods = random.choice(ON_SYSTEMS[workload]).methods
+            store = KindLyingStore(lie, random.choice([*LAYOUTS]), methods, random)
+            judgement, _ = run_store(store, workload, methods, random.getrandbits(32))
+            passes = judgement.valid is True and not unanswered_kinds([judgement.facts])
+            said = [one for each in judgement.verdicts.values() for one in each.evidence]
+            assert "the checker itself failed" not in str(said)
+            is_blamed = judgement.valid is False or any(one.get("blocks_pass") for one in said)
+            lies += store.has_lied
+            if passes if store.has_lied else is_blamed:
+                wrong.append(f"{lie} {store.method}, seed {seed}, {store.layout}: {said}")
+
+    assert not wrong, "\n".join(wrong)
+    assert lies

@@ -189,3 +189,26 @@ def test_states_that_differ_only_in_their_order_are_kept_apart(container, taken,
     events[1], events[2] = events[2], events[1]
 
     assert Queued.workload().checkers[0].check(run_of(events)).valid is valid
+
+
+@pytest.mark.parametrize(("members", "valid"), [([2, 1], "unknown"), ([1], False)])
+def test_a_model_that_raises_for_one_key_hides_no_violation_of_another(members, valid):
+    """The other key's answer has a list inside a dict, where the model has a set."""
+
+    class Team:
+        def show(self, key):
+            return {"b": {"members": {1, 2}}}[key]
+
+    class Teams(Promise):
+        model = Team
+        show = reprise.read(["a", "b"])
+
+        def key(self, call):
+            return call.args[0]
+
+    events = calls(("show", ["a"], None), ("show", ["b"], {"members": members}))
+
+    verdict = Teams.workload().checkers[0].check(run_of(events))
+
+    assert verdict.valid == valid
+    assert verdict.evidence[0]["blocks_pass"]

@@ -7,6 +7,8 @@ import pytest
 from cheating_store import LOAD_S, MS, Data, Store, run_store
 
 from commands.campaign.project.extensions import register
+from commands.campaign.search.run_record import RunRecord
+from commands.campaign.search.verdict import Demands, judge_search
 from commands.campaign.systems.joint_scenarios import with_renamed
 from commands.campaign.systems.supported_workloads import supported_workloads
 from harness.checkers.signature import cause_in
@@ -15,7 +17,7 @@ from harness.scenario import Scenario
 from harness.verdict import results
 from nemesis.episodes.refusals import Refusals, Refused
 from reports.guarantees import guarantees
-from reprise import Fail, Operation
+from reprise import Fail, Missing, Operation
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import ON_SYSTEMS
 from workloads.promise.results import restored, stored
@@ -165,13 +167,132 @@ def test_a_defective_rule_is_no_pass(run, decorator, line, words):
     assert findings(judgement)[0]["blocks_pass"]
 
 
-def test_a_rule_that_was_never_evaluated_is_no_pass(run):
-    """Its operation is too rare to be drawn."""
-    rare = "    compact = operation(weight=1e-9)\n    @always(compact)\n    def rare(self, _): pass"
-    judgement = run(NOTES + rare)
+PAYMENTS = """
+    increment = operation([1])
+    add = operation(result_of(increment))
+    elements = read()
+    @always(elements)
+    def is_kept(self, elements):
+        assert {call.args[0] for call in self.acknowledged(self.add)} <= {*elements}
+    @always(add)
+    def is_quiet(self, answer):
+        assert answer is None
+"""
 
-    assert judgement.valid == "unknown"
-    assert "the rule rare was never evaluated" in findings(judgement)[0]["what"]
+
+def search_of(*judgements):
+    records = [
+        RunRecord(seed, one.valid, "", one.facts, 0.0) for seed, one in enumerate(judgements)
+    ]
+    return judge_search(records, Demands(), 1.0)
+
+
+def test_a_kind_that_never_ran_earns_no_tick_and_no_pass_of_a_search(run):
+    """The run only names it. One seed in which it ran is enough."""
+
+    class Returns(Data):
+        def increment(self, _amount):
+            return self.now_ns
+
+    without, whole = run(PAYMENTS), run(PAYMENTS, Store("honest", Returns))
+
+    idle = [words for words, evidence in guarantees([results(without)]) if not evidence]
+    assert idle == ["notes: is kept", "notes: is quiet", "notes: the operation add"]
+    assert search_of(without).reasons == [
+        "notes: `add` needs the result of `increment`, which returns nothing"
+    ]
+    assert all(evidence for _, evidence in guarantees([results(whole)]))
+    assert search_of(without, whole).valid is True
+
+
+def test_a_kind_that_needs_another_first_works_again(run):
+    """Each order is paid or cancelled once; most such calls are refused with good reason."""
+
+    class Once(Data):
+        def enqueue(self, order):
+            if order in self.queue:
+                raise Fail("closed")
+            super().enqueue(order)
+
+        add = enqueue
+
+    closing = "    add = operation(argument_of(write))\n    enqueue = operation(argument_of(write))"
+
+    assert run(NOTES + closing, Store("honest", Once)).valid is True
+
+
+@pytest.mark.parametrize("workload", ["register", "register+watch+jobs"])
+def test_a_kind_that_stops_with_the_last_fault_is_a_cause(workload):
+    """Only the ending can see that."""
+
+    class Stops(Data):
+        def cas(self, *arguments):
+            if self.now_ns > LOAD_S * 1e9:
+                raise Fail("broken")
+            return super().cas(*arguments)
+
+    assert causes(run_store(Store("honest", Stops), workload)[0]) == {"writes: works-again (cas)"}
+
+
+def test_one_good_answer_among_stale_ones_is_not_enough():
+    """One of two caches is empty for ever."""
+
+    class HalfStale(Data):
+        def effects(self):
+            self.sum += 1
+            return super().effects() if self.sum % 2 else []
+
+    judgement, _ = run_store(Store("honest", HalfStale), "jobs")
+
+    assert "after the rule had held" in findings(judgement)[0]["what"]
+    assert judgement.valid is False
+
+
+def test_new_work_may_break_an_eventual_rule_for_a_while(run):
+    """The write of the ending fills the queue again."""
+
+    class Works(Data):
+        def increment(self, _amount):
+            self.held_until_ns = self.now_ns + 500 * MS
+
+        def count(self):
+            return int(self.now_ns < self.held_until_ns)
+
+    rule = "    @eventually(count)\n    def is_empty(self, count):\n        assert not count"
+
+    assert run(COUNTER + rule, Store("honest", Works)).valid is True
+
+
+def test_what_was_deleted_may_be_missing_until_it_is_written_again(run):
+    """A write in between explains the later answer."""
+
+    class Strict(Data):
+        def read(self, key):
+            if self.values.get(key) is None and self.now_ns < 600 * MS:
+                raise Missing("no such key")
+            return self.values.get(key)
+
+    body = """
+    write = operation(["a"], unique())
+    delete = operation(["a"])
+    read = read(["a"])
+    @always(read)
+    def anything(self, found): pass
+"""
+    assert run(body, Store("honest", Strict)).valid is True
+
+
+@pytest.mark.parametrize("calls", ["acknowledged", "possible"])
+def test_a_rule_cannot_change_the_history(run, calls):
+    """The next evaluation sees the arguments as they were sent."""
+    body = f"""
+    write = operation(["a"], [{{"items": [1]}}])
+    @always(write)
+    def empties(self, _):
+        for call in self.{calls}(self.write):
+            assert call.args[1]["items"].pop() == 1
+"""
+    assert run(body).valid is True
 
 
 @pytest.mark.parametrize(
@@ -353,13 +474,13 @@ def test_lost_jobs_do_not_hide_that_no_further_job_is_taken():
     [
         ("count", "pass", True, False),
         ("count", "answer.size", "unknown", True),
-        ("compact", "pass", "unknown", False),
+        ("add", "pass", "unknown", False),
     ],
 )
 def test_an_accepted_rule_earns_no_pass_for_another(run, operation, line, valid, blocks_pass):
-    """A rule that is defective, or was never evaluated, still makes the run unknown."""
+    """A rule that is defective, or was never evaluated, still makes a search unknown."""
     rules = f"""
-    compact = operation(weight=1e-9)
+    add = operation({"result_of(increment)" if operation == "add" else "unique()"})
     @always(count)
     def known(self, count):
         assert count == 0
@@ -367,6 +488,6 @@ def test_an_accepted_rule_earns_no_pass_for_another(run, operation, line, valid,
     def other(self, answer):
         {line}
 """
-    result = results(run(COUNTER + rules, accept=("notes: known",)))
+    judgement = run(COUNTER + rules, accept=("notes: known",))
 
-    assert (result.valid, result.blocks_pass) == (valid, blocks_pass)
+    assert (search_of(judgement).valid, results(judgement).blocks_pass) == (valid, blocks_pass)

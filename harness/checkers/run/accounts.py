@@ -1,0 +1,193 @@
+"""One account for each kind of operation that a workload of a system declares.
+
+Checkers of data see only what has succeeded. `Accounts` counts the definite answers of each kind,
+which a search demands over all its seeds. `WorksAgain` demands one after the faults.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import finding, obstructed, untested
+from harness.checkers.run.kinds import Kind
+from harness.checkers.run.missing_reads import missing_for_a_while
+from harness.checkers.run.read_back import all_can_serve, end_of_faults
+from harness.checkers.traits import Traits
+from harness.history.operation import NEMESIS, WRITE_AGAIN, Operation
+from harness.history.promised import RESULT, is_call, is_read
+
+ANSWERED: Final = "_kinds_answered"
+UNANSWERED: Final = "_kinds_unanswered"
+"""The ends of the names of two facts, by kind: its answers, and the reasons why it has none."""
+FURTHER_KINDS: Final = "kinds"
+"""The field of ``write-again`` with each further kind that it tried, and its last error or ""."""
+
+_SECOND_NS: Final = 1_000_000_000
+_ADVICE: Final = "if that refusal is right, let the client return it as a result"
+
+
+class _Account:
+    """The events of one kind of operation."""
+
+    def __init__(self, kind: Kind) -> None:
+        self.kind = kind
+        self.under_load: list[Operation] = []
+        self.final: list[Operation] = []
+
+    @property
+    def answers(self) -> list[Operation]:
+        return [*filter(self.kind.is_answer, (*self.under_load, *self.final))]
+
+    def stopped_for_ns(self, ending: Sequence[Operation]) -> int:
+        """Return for how long the ending has tried in vain what had worked; else -1."""
+        has_worked = any(map(self.kind.is_answer, self.under_load))
+        if not has_worked or not self.final or any(map(self.kind.is_answer, self.final)):
+            return -1
+        # The writes of a promise take turns, within one time limit.
+        tried = [one for one in ending if is_call(one.value) and not is_read(one.value)]
+        tried = tried or self.final
+        return tried[-1].time_ns - tried[0].time_ns
+
+
+def _accounts(kinds: Sequence[Kind], history: Sequence[Operation]) -> dict[str, _Account]:
+    accounts = {kind.name: _Account(kind) for kind in kinds}
+    end = end_of_faults(history)
+    # A promise has no ``write-again``, but in a joint run it sees that of the other workloads.
+    is_users = any(kind.is_users for kind in kinds)
+    ending = history[end:] if is_users else _with_further_kinds(history[end:])
+    for one in history[:end]:
+        if one.f in accounts and one.process != NEMESIS:
+            accounts[one.f].under_load.append(one)
+    for one in ending:
+        if one.f in accounts and one.process != NEMESIS:
+            accounts[one.f].final.append(one)
+    return accounts
+
+
+def _with_further_kinds(ending: Sequence[Operation]) -> Iterator[Operation]:
+    """Yield the events of an ending, and those of the calls inside ``write-again``."""
+    began_ns = 0
+    for one in ending:
+        if one.f != WRITE_AGAIN:
+            yield one
+        elif one.type == "invoke":
+            began_ns = one.time_ns
+        elif one.type == "ok":
+            for f, error in one.value.get(FURTHER_KINDS, {}).items():
+                yield Operation(f=f, time_ns=began_ns)
+                yield Operation(
+                    f=f, time_ns=one.time_ns, type="fail" if error else "ok", error=error
+                )
+
+
+class Accounts:
+    """Counts the answers of each kind; returns unknown if acknowledged data was missing."""
+
+    name = "accounts"
+    traits = Traits(promise="none")
+
+    def __init__(self, workload: str, kinds: Sequence[Kind]) -> None:
+        self._prefix, self._kinds = re.sub(r"\W", "_", workload), kinds
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; for the facts see `ANSWERED`."""
+        accounts = _accounts(self._kinds, run.history)
+        counts = {f: len(one.answers) for f, one in accounts.items()}
+        facts: dict[str, Any] = {self._prefix + ANSWERED: counts}
+        if reasons := {f: {_why_unanswered(f, accounts): 1} for f in counts if not counts[f]}:
+            facts[self._prefix + UNANSWERED] = reasons
+        if what := missing_for_a_while(self._kinds, run):
+            return obstructed(self.name, facts, what)
+        return Verdict(valid=True, facts=facts)
+
+
+def _why_unanswered(f: str, accounts: Mapping[str, _Account]) -> str:
+    own = accounts[f]
+    if errors := [one.error for one in (*own.under_load, *own.final) if one.error]:
+        return f"`{f}` never got an answer; its last error: {errors[-1]}"
+    for other in (*own.kind.needs_result_of, *own.kind.needs_argument_of):
+        if not accounts[other].answers:
+            return f"`{f}` needs a call of `{other}`, which never succeeded"
+    for other in own.kind.needs_result_of:
+        if all(one.value[RESULT] is None for one in accounts[other].answers):
+            return f"`{f}` needs the result of `{other}`, which returns nothing"
+    return f"`{f}` was never called; search longer"
+
+
+class Unanswered(NamedTuple):
+    """A kind of operation that no run has tested. `workload` begins with its store, if any."""
+
+    workload: str
+    kind: str
+    reason: str
+
+
+def unanswered_kinds(facts_of_runs: Iterable[Mapping[str, Any]]) -> list[Unanswered]:
+    """Return the kinds that one of these runs or searches declares, and none has an answer for."""
+    answered: set[tuple[str, str]] = set()
+    reasons: dict[tuple[str, str], str] = {}
+    for name, table in (fact for facts in facts_of_runs for fact in facts.items()):
+        for kind, entry in table.items() if isinstance(table, Mapping) else ():
+            if name.endswith(ANSWERED) and entry:
+                answered.add((name.removesuffix(ANSWERED), kind))
+            elif name.endswith(UNANSWERED) and isinstance(entry, Mapping) and entry:
+                reasons[name.removesuffix(UNANSWERED), kind] = max(entry, key=entry.__getitem__)
+    return [Unanswered(*one, reason) for one, reason in reasons.items() if one not in answered]
+
+
+class WorksAgain:
+    """Reports each kind of write that has worked, and fails for `limit_ns` after the faults.
+
+    `harness.checkers.run.read_back` asks more of reads: each must work, with all its arguments.
+    """
+
+    name = "writes"
+    traits = Traits(promise="progress")
+
+    def __init__(self, kinds: Sequence[Kind], limit_ns: int) -> None:
+        self._kinds, self._limit_ns = [one for one in kinds if one.is_tried_again], limit_ns
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`."""
+        accounts = _accounts(self._kinds, run.history)
+        if not any(one.final for one in accounts.values()) or not all_can_serve(run):
+            return Verdict(valid=True)
+        ending = run.history[end_of_faults(run.history) :]
+        stopped = [*self._stopped(accounts, ending)]
+        if stopped and not any(one.type == "ok" for one in ending):
+            return untested(self.name, {}, stopped[0][1]["what"])  # `Recovery` reports it
+        evidence, doubts = [], []
+        for last, found in stopped:
+            if last.type == "fail" and accounts[last.f].kind.is_users:
+                doubts.append(f"{found['what']}; {_ADVICE}")
+            else:
+                evidence.append(found)
+        if doubts and not evidence:
+            return obstructed(self.name, {}, doubts[0])
+        for found in evidence if doubts else ():
+            found.update(unchecked=doubts[0], blocks_pass=True)
+        return Verdict(valid=not evidence, evidence=evidence)
+
+    def _stopped(
+        self, accounts: Mapping[str, _Account], ending: Sequence[Operation]
+    ) -> Iterator[tuple[Operation, dict[str, Any]]]:
+        """Yield the last failure and a finding. If no write of a promise works, that is one."""
+        ended = [one for one in ending if is_call(one.value) and one.type != "invoke"]
+        writes = [one for one in ended if one.f in accounts and not is_read(one.value)]
+        if writes and all(one.type != "ok" for one in writes):
+            last = writes[-1]
+            what = (
+                f"no node took a write for {(last.time_ns - writes[0].time_ns) / _SECOND_NS:.0f} s "
+                f"after the last fault; the last error of {last.f}: {last.error}"
+            )
+            yield last, finding(self.name, "takes-writes", what, time_ns=last.time_ns)
+            return
+        for f, account in accounts.items():
+            if (stopped_ns := account.stopped_for_ns(ending)) >= self._limit_ns:
+                last = account.final[-1]
+                what = (
+                    f"`{f}` had worked, but failed for {stopped_ns / _SECOND_NS:.0f} s after the "
+                    f"last fault, while other operations succeeded; the last error: {last.error}"
+                )
+                yield last, finding(self.name, "works-again", what, message=f, time_ns=last.time_ns)

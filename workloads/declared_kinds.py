@@ -1,0 +1,51 @@
+"""The kinds of operation of each workload on systems, for `harness.checkers.run.accounts`."""
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from cluster.requests import MISMATCH
+from harness.checkers.run.kinds import Kind
+from workloads.client_calls import LOCK_IS_HELD, TOKEN_REFUSED
+from workloads.jobs import AtLeastOnce
+from workloads.promise.definition import Definition
+from workloads.promise.parts import Earlier
+
+
+def kinds_of_shipped(
+    workload: str, options: Mapping[str, Any], methods: Collection[str], *, may_lag: bool
+) -> list[Kind]:
+    """Return the kinds that a run with these `options` and `methods` of the client can draw."""
+    read = Kind("watch" if workload == "watch" else "read", reads=True, may_lag=may_lag)
+    match workload:
+        case "append":
+            return [Kind("txn", may_lag=may_lag)]
+        case "queue":
+            return [Kind("enqueue"), Kind("dequeue")]
+        case "lock":
+            names = ["release", "write"] if "fenced_write" in methods else ["release"]
+            with_token = [Kind(f, refusal=TOKEN_REFUSED, is_tried_again=True) for f in names]
+            return [Kind("acquire", refusal=LOCK_IS_HELD), *with_token]
+    percent = {f: options.get(f"{f}_percent", 0) for f in ("cas", "compact", "delete")}
+    further = [Kind(f, refusal=MISMATCH, is_tried_again=True) for f in percent if percent[f]]
+    if options.get("read_percent", 0) + sum(percent.values()) >= 100:
+        return [read, *further]
+    write = {"bank": "transfer", "counter": "add", "set": "add"}.get(workload, "write")
+    return [Kind(write), read, *further]
+
+
+def kinds_of_promise(definition: Definition) -> list[Kind]:
+    """Return a kind for each operation of a promise."""
+    kinds = []
+    for name, action in definition.actions.items():
+        earlier = [one for one in action.sources if isinstance(one, Earlier)]
+        kind = Kind(
+            name,
+            reads=action.reads,
+            is_tried_again=not action.reads,
+            may_lag=bool(definition.rules_of(name, eventual=True)),
+            is_users=not issubclass(definition.kind, AtLeastOnce),
+            needs_result_of=tuple(one.action.name for one in earlier if one.position is None),
+            needs_argument_of=tuple(one.action.name for one in earlier if one.position is not None),
+        )
+        kinds.append(kind)
+    return kinds
