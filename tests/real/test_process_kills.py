@@ -56,7 +56,7 @@ async def exit_after_kill(hosts, delay_s):
             return True
 
     world = SimulatedWorld(Follower(), ["n1"], hosts=hosts, folder=Path(RUN), name="sim")
-    world.exit_rules = SimpleNamespace(needs={}, is_crash=lambda _: False)
+    world.exit_rules = SimpleNamespace(needs={}, asks_why=True, may_excuse=lambda *_: True)
 
     async def main():
         await world.up()

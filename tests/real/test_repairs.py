@@ -23,6 +23,7 @@ protocol = "redis"
 db = "{database}"
 worker.command = ["sh", "-c", '''{script}''']
 """
+ASKS = "redis-cli -h {db-1} ping"
 WORKS = "while timeout 0.3 redis-cli -h {db-1} set key $(printf %0600d 1); do sleep 0.1; done"
 
 
@@ -121,10 +122,15 @@ def test_a_dependency_is_repaired_unasked_while_its_worker_exits(database, requi
 
 @pytest.mark.long("variants")
 @pytest.mark.parametrize(
-    "script", [f"test -e ran && exit 1; touch ran; {WORKS}", f"{WORKS}; kill -SEGV $$"]
+    "script",
+    [
+        f"test -e ran && exit 1; touch ran; {WORKS}",
+        f"{WORKS}; kill -SEGV $$",
+        f"{WORKS}; echo 'malloc(): corrupted top size'; kill -ABRT $$",
+    ],
 )
 def test_an_outage_excuses_no_other_exit(script, tmp_path):
-    """One worker never starts again, and the other has a segmentation fault."""
+    """One worker never starts again, and the others have bugs of memory."""
     result = application(tmp_path, script, ["kill db-1", "sleep 300", "restore db-1"])
 
     assert result.valid is False
@@ -132,12 +138,26 @@ def test_an_outage_excuses_no_other_exit(script, tmp_path):
 
 
 @pytest.mark.long("variants")
-@pytest.mark.parametrize(("how", "is_excused"), [("power", True), ("kill", False)])
-def test_a_power_loss_may_be_noticed_later_than_a_kill(how, is_excused, tmp_path):
+@pytest.mark.parametrize(
+    ("how", "script", "is_excused"),
+    [
+        ("kill", f"{ASKS}; sleep 9; echo Error: Connection reset by peer", True),
+        ("power", f"{ASKS}; sleep 9; echo TimeoutError", True),
+        ("power", f"{ASKS}; sleep 9; echo Error: order 17 has no price", False),
+        ("power", f"{ASKS}; sleep 7; {ASKS}; sleep 2; echo TimeoutError", False),
+        ("power", "sleep 9; echo TimeoutError", False),
+    ],
+)
+def test_a_late_exit_is_excused_only_at_a_connection_that_the_outage_broke(
+    how, script, is_excused, tmp_path
+):
     """The worker exits about eight seconds after its database has returned."""
     steps = [f"{how} db-1", "restore db-1", "sleep 9000"]
 
-    assert application(tmp_path, "sleep 9; exit 1", steps).valid is is_excused
+    result = application(tmp_path, f"{script}; exit 1", steps)
+
+    assert result.valid is is_excused
+    assert result.facts.get("exits_during_outages", 0) == is_excused
 
 
 def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):

@@ -8,6 +8,7 @@ from typing import Any, Literal
 import msgspec
 
 from cluster.masking.mask import Secrets
+from cluster.systems.compose.restarts import RestartPolicy
 
 BUILT = "built for "
 """How the name begins of an image that the file builds."""
@@ -76,8 +77,7 @@ class Container(msgspec.Struct, frozen=True, kw_only=True):
     ports: tuple[int, ...] = ()
     """The TCP ports that the file or the image declares."""
     depends_on: dict[str, Condition] = {}
-    restarts: bool = False
-    """Whether it has a policy for restarts."""
+    restarts: RestartPolicy | None = None
     is_job: bool = False
     """Whether it is known to end. It must do so before the load begins."""
     settings: dict[str, Any] = {}

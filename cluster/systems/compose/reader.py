@@ -27,6 +27,7 @@ from cluster.systems.compose.keys import (
 )
 from cluster.systems.compose.left_out import how_to_leave_out
 from cluster.systems.compose.overlaps import with_overlaps
+from cluster.systems.compose.restarts import restart_policy
 
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _UNITS_S = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
@@ -154,16 +155,10 @@ def _container(node: str, name: str, image: Keys, project: Keys) -> Container:
             for its_service, condition in _dependencies(service).items()
             for other in _nodes_of(its_service, project)
         },
-        restarts=_restarts(service),
+        restarts=restart_policy(service),
         is_job="service_completed_successfully" in awaited or settings.get("job") is True,
         settings=settings,
     )
-
-
-def _restarts(service: Keys) -> bool:
-    if (policy := service.get("deploy", {}).get("restart_policy")) is not None:
-        return bool(policy.get("condition") != "none")
-    return service.get("restart", "no") not in ("no", False)
 
 
 def _ports(service: Keys, usual: Keys) -> tuple[int, ...]:

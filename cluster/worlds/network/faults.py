@@ -22,6 +22,7 @@ from cluster.worlds.network.links_rates import has_netem, is_held, overtakable, 
 from cluster.worlds.network.links_table import LinksTable
 from cluster.worlds.network.packet_queue import PacketQueue
 from cluster.worlds.network.packet_queue_daemon import Counts
+from cluster.worlds.network.replies import count_replies, has_replied
 from cluster.worlds.network.silence import Silence
 from cluster.worlds.world import LinkFault
 
@@ -131,13 +132,30 @@ class HostNetwork:
             run = LocalRunner(place.namespace)
             with suppress(WorldFailed):
                 if run.is_elsewhere():
-                    neighbours = run(["cat", "/proc/net/arp"]).split()
+                    neighbours = _neighbours(run)
                     found[node] = [
                         peer
                         for peer, other in self._nodes.items()
                         if other.address in neighbours or dropped.get((node, peer))
                     ]
         return found
+
+    def watch_replies(self, server: str) -> None:
+        """Note from now on to which nodes `server` sends bytes, if this kernel can."""
+        run = LocalRunner(self._nodes[server].namespace)
+        with suppress(WorldFailed):
+            if run.is_elsewhere():
+                count_replies(run, (place.address for place in self._nodes.values()))
+
+    def has_lost_touch(self, client: str, server: str) -> bool:
+        """Return whether it is known that `client` has used `server` at some time, and has got no
+        bytes from it since `watch_replies`.
+        """
+        near, far = self._nodes[client], self._nodes[server]
+        with suppress(WorldFailed):
+            if far.address in _neighbours(LocalRunner(near.namespace)):
+                return not has_replied(LocalRunner(far.namespace), near.address)
+        return False
 
     def packets(self) -> Counts:
         return self._queue.counts()
@@ -226,6 +244,10 @@ class HostNetwork:
         self._changes.open(change)
         shape(run, place.device, faults, netem=netem, active=node in self._shaped)
         self._shaped[node] = change
+
+
+def _neighbours(run: LocalRunner) -> list[str]:
+    return run(["cat", "/proc/net/arp"]).split()
 
 
 def only_loss(fault: LinkFault) -> bool:

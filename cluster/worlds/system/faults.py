@@ -60,7 +60,6 @@ class HostFaults(NodeProcesses):
             has_own_link = len(self.nodes) > 1 and self._shared.nodes_hit([name]) == [name]
             if has_own_link and isinstance(slot.host, HostOnThisMachine):
                 slot.host.silence_power_losses(self._hosts.network)
-                slot.falls_silent = True
                 service = slot.service
                 program = service.database if isinstance(service, Dependency) else service
                 if isinstance(program, Shipped):

@@ -73,8 +73,6 @@ class NodeSlot:
         self.paused = False
         self.intent = ""
         """Why the harness ended this process: kill, power, stop; ``""``: it did not."""
-        self.falls_silent = False
-        """Whether the other nodes hear nothing of its power losses."""
         self.stays_down = False
         """Whether this process is not started again if it ends by itself."""
         self.exit_code: int | None = None

@@ -13,10 +13,12 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from cluster.systems.dependency import Dependency
+from cluster.systems.last_words import blames_connection
 from cluster.systems.system import Service, System
 from cluster.trace import Event, ExitExcused, Repaired, Stopped
+from cluster.worlds.log_tail import log_tail
 from cluster.worlds.system import readiness
-from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.members import Members
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.world import DiskCrash, DiskFault
@@ -29,8 +31,10 @@ may take to exit after one of its processes was killed.
 """
 NOTICE_IF_SERVING_NS: Final = 1_000_000_000
 """The same for a program that has answered a client since."""
-SILENCE_FACTOR: Final = 6
-"""Both are so many times longer after a silent power loss: only a timeout may tell of it."""
+_REACTION_NS: Final = 1_000_000_000
+"""A node that has lost a process may seem ready for so long, and only then restart the others."""
+_OUTPUT_BYTES: Final = 1 << 18
+"""How much of the end of a log is read to learn why a process has ended."""
 
 
 class ExitRules(Protocol):
@@ -40,11 +44,19 @@ class ExitRules(Protocol):
     def needs(self) -> Mapping[str, Sequence[str]]:
         """Node -> the nodes without which it may exit."""
 
+    @property
+    def asks_why(self) -> bool:
+        """Whether an excuse also depends on logs and traffic. If not, neither may be looked at,
+        because that would change the replay of a simulation.
+        """
+
     def is_disturbed(self, node: str, trace: Sequence[Event]) -> bool:
         """Return whether a fault is in force that may keep others from using `node`."""
 
-    def is_crash(self, ending: Stopped) -> bool:
-        """Return whether a program has not chosen to end, which no outage excuses."""
+    def may_excuse(self, ending: Stopped, output: str, trace: Sequence[Event]) -> bool:
+        """Return whether a program with this `output` has chosen to end, and would be started
+        again outside of a test. `trace` includes its `ending`.
+        """
 
     def may_repair(self, ending: Stopped, trace: Sequence[Event]) -> bool:
         """Return whether a refusal to start is accepted, and the disk fit for a repair."""
@@ -62,10 +74,19 @@ class _Repairs:
         """Held during a repair. Faults of the disk wait, because they are meant for the program."""
 
 
-def _may_notice(slot: NodeSlot, back_ns: int, factor: int = 1) -> bool:
+def _may_notice(slot: NodeSlot, back_ns: int) -> bool:
     """Return whether a process may only now notice the outage that has ended at `back_ns`."""
     notice_ns = NOTICE_IF_SERVING_NS if slot.succeeded_ns > back_ns else NOTICE_NS
-    return slot.began_ns <= back_ns and time.monotonic_ns() <= back_ns + factor * notice_ns
+    return slot.began_ns <= back_ns and time.monotonic_ns() <= back_ns + notice_ns
+
+
+def _has_lost_process(slot: NodeSlot, within_ns: int) -> bool:
+    lost_ns = slot.incarnations[-1].lost_process_ns
+    return lost_ns is not None and time.monotonic_ns() <= lost_ns + within_ns
+
+
+def _last_output(slot: NodeSlot) -> str:
+    return log_tail(slot.host.log, slot.incarnations[-1].log_start, _OUTPUT_BYTES)
 
 
 class Recovery(Members):
@@ -82,9 +103,8 @@ class Recovery(Members):
         """The needed nodes that have not been ready since a fault or an exit."""
         self._back_ns: dict[str, int] = {}
         """CLOCK_MONOTONIC at which each of them last returned."""
-        self._silent: set[str] = set()
-        self._back_from_silence_ns: dict[str, int] = {}
-        """The same two for the outages that began with a silent power loss."""
+        self._watched: set[str] = set()
+        """Those whose replies the network has watched since then."""
 
     def _after_exit(self, slot: NodeSlot, ending: Stopped) -> None:
         repairs, rules = self._repairs[ending.node], self.exit_rules
@@ -95,12 +115,11 @@ class Recovery(Members):
         if rules is None:
             return
         self._note_outage(ending.node, rules)
-        if ending.cause == "power" and slot.falls_silent:
-            self._silent.add(ending.node)
         if ending.cause != "error":
             return
         missed = self._missed_by(slot)
-        if missed and not rules.is_crash(ending):
+        output = _last_output(slot) if missed and rules.asks_why else ""
+        if missed and rules.may_excuse(ending, output, self._trace):
             slot.failed_starts = 0
             self._record(
                 ExitExcused(node=ending.node, incarnation=ending.incarnation, needed=missed[0])
@@ -115,7 +134,8 @@ class Recovery(Members):
         super()._fault(action, target)
         if (rules := self.exit_rules) and rules.needs:
             for node in self.nodes:
-                if rules.is_disturbed(node, self._trace):
+                loses_connections = action == "kill-process" and node == target
+                if loses_connections or rules.is_disturbed(node, self._trace):
                     self._note_outage(node, rules)
 
     def _note_outage(self, node: str, rules: ExitRules) -> None:
@@ -128,25 +148,27 @@ class Recovery(Members):
         node = slot.node.name
 
         def is_calm() -> bool:
-            return self.running(node) and not rules.is_disturbed(node, self._trace)
+            is_whole = self.running(node) and not _has_lost_process(slot, _REACTION_NS)
+            return is_whole and not rules.is_disturbed(node, self._trace)
 
         while not self._closing:
             # The next fault may strike while the ready check is under way.
             if is_calm() and not await readiness.not_ready(self.system, [slot]) and is_calm():
                 self._away.remove(node)
                 self._back_ns[node] = time.monotonic_ns()
-                if node in self._silent:
-                    self._silent.remove(node)
-                    self._back_from_silence_ns[node] = self._back_ns[node]
+                if rules.asks_why and isinstance(slot.host, HostOnThisMachine):
+                    owner = self._shared.owner(node)
+                    await asyncio.to_thread(self._hosts.network.watch_replies, owner)
+                    self._watched.add(node)
                 return
             await asyncio.sleep(readiness.READY_INTERVAL_S)
 
     def _missed_by(self, slot: NodeSlot) -> list[str]:
-        lost_ns = slot.incarnations[-1].lost_process_ns
-        if lost_ns is not None and time.monotonic_ns() <= lost_ns + NOTICE_NS:
+        if _has_lost_process(slot, NOTICE_NS):
             return [slot.node.name]
         needed = self.exit_rules.needs.get(slot.node.name, ()) if self.exit_rules else ()
-        return [node for node in needed if self._has_missed(slot, node)]
+        missed = [node for node in needed if self._has_missed(slot, node)]
+        return missed or [node for node in needed if self._notices_late(slot, node)]
 
     def _has_missed(self, slot: NodeSlot, node: str) -> bool:
         """Return whether an outage of `node` can be why the process of `slot` has just ended."""
@@ -156,9 +178,18 @@ class Recovery(Members):
         # The application may notice a kill before we hear of the end of that process.
         if node in self._away or needed.intent or needed.host.killed_by is not None:
             return True
-        if _may_notice(slot, self._back_from_silence_ns.get(node, 0), SILENCE_FACTOR):
-            return True
         return _may_notice(slot, self._back_ns.get(node, 0))
+
+    def _notices_late(self, slot: NodeSlot, node: str) -> bool:
+        """Return whether a process has ended at its first use of `node` since an outage."""
+        if slot.intent or node not in self._watched or slot.began_ns > self._back_ns[node]:
+            return False
+        client, server = self._shared.owner(slot.node.name), self._shared.owner(node)
+        return (
+            client != server
+            and blames_connection(_last_output(slot))
+            and self._hosts.network.has_lost_touch(client, server)
+        )
 
     # -- repairs -----------------------------------------------------------------------------------
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from itertools import takewhile
 from typing import Final
 
 from cluster.node_names import OWN, service_of
 from cluster.systems.compose.deployment import Container, containers_of
 from cluster.systems.compose.programs import is_database
 from cluster.systems.dependency import Dependency
+from cluster.systems.last_words import reports_corruption
 from cluster.systems.services import all_nodes, is_worker, kind_of, services_of, stores_of
 from cluster.systems.system import System
 from cluster.trace import Event, Stopped
@@ -17,7 +19,7 @@ from harness.checkers.acceptance import Acceptance
 from harness.checkers.exits import signal_of
 from harness.checkers.run import paired_faults
 from harness.checkers.run.rejoin import broken_at
-from harness.scenario import NEWEST_RULES, OUTAGE_RULES, WORKLOAD_RULES, Scenario
+from harness.scenario import EVERYDAY_RULES, OUTAGE_RULES, Scenario
 
 _CRASHES: Final = ("SIGILL", "SIGBUS", "SIGFPE", "SIGSEGV")
 """Not SIGABRT: that is how an uncaught exception ends a program in C++."""
@@ -41,8 +43,9 @@ class RulesOfRun:
     def __init__(self, system: System, scenario: Scenario) -> None:
         self._nodes = all_nodes(system, scenario.nodes)
         self._acceptance = acceptance_of(system, scenario)
-        excuses_exits = scenario.options.get(WORKLOAD_RULES, NEWEST_RULES) >= OUTAGE_RULES
-        self.needs = needs_of(system, self._nodes) if excuses_exits else {}
+        self._containers = containers_of(system)
+        self.needs = needs_of(system, self._nodes) if scenario.rules >= OUTAGE_RULES else {}
+        self.asks_why = scenario.rules >= EVERYDAY_RULES
 
     def is_disturbed(self, node: str, trace: Sequence[Event]) -> bool:
         """See `ExitRules`."""
@@ -52,9 +55,23 @@ class RulesOfRun:
             if paired_faults.kind_of(fault.action) != "clock" and fault.action != "cut-clients"
         )
 
-    def is_crash(self, ending: Stopped) -> bool:
+    def may_excuse(self, ending: Stopped, output: str, trace: Sequence[Event]) -> bool:
         """See `ExitRules`."""
-        return signal_of(ending) in _CRASHES
+        if signal_of(ending) in _CRASHES:
+            return False
+        if not self.asks_why:
+            return True
+        return not reports_corruption(output) and self._is_started_again(ending, trace)
+
+    def _is_started_again(self, ending: Stopped, trace: Sequence[Event]) -> bool:
+        if not self._containers:
+            return True
+        policy = self._containers[ending.node].restarts
+        own = [one for one in trace if isinstance(one, Stopped) and one.node == ending.node]
+        # The start after a fault is like one by hand, from which Docker counts anew.
+        exits = takewhile(lambda one: one.cause == "error", reversed(own))
+        exits_ns = sorted(one.at_ns for one in exits)
+        return policy is not None and policy.allows(ending.exit_code, exits_ns)
 
     def may_repair(self, ending: Stopped, trace: Sequence[Event]) -> bool:
         """See `ExitRules`."""

@@ -383,6 +383,7 @@ class Network:
             count = len(data)  # unlike a Unix socket, TCP lets the peer write after SHUT_RD
         end.packets.popleft()
         self._between_nodes += CLIENTS not in end.link
+        self._links.with_bytes.add(end.link)
         end.under_way -= count
         end.stuck_since_ns = 0
         if count < len(data):
