@@ -11,11 +11,12 @@ from cluster.systems.compose.composed import composed
 from cluster.systems.compose.left_out import without_left_out
 from cluster.systems.compose.reader import check, deployment_of
 from cluster.systems.services import methods_of_stores, named_groups, stores_of
+from cluster.trace import Stopped
 from cluster.worlds.tape import Tape
-from commands.campaign.systems.exit_rules import needs_of
+from commands.campaign.systems.exit_rules import RulesOfRun, needs_of
 from commands.campaign.systems.plan import plan_system
 from harness.errors import UserMistake
-from harness.scenario import Scenario
+from harness.scenario import EVERYDAY_RULES, WORKLOAD_RULES, Scenario
 
 REDIS = {"image": "redis:7", "x-reprise": {"protocol": "redis"}}
 SQL = {"image": "postgres:16", "x-reprise": {"protocol": "postgresql"}}
@@ -158,3 +159,38 @@ def test_a_restart_policy_excuses_exits_without_depends_on():
     needs = needs_of(stack(services), [*services])
 
     assert needs == {"web": ["db"], "worker": ["db", "mail", "web"]}
+
+
+ONE_ATTEMPT = {"deploy": {"restart_policy": {"condition": "on-failure", "max_attempts": 1}}}
+
+
+@pytest.mark.parametrize(
+    ("keys", "exit_code", "causes", "is_excused"),
+    [
+        ({}, 1, ["error"], False),
+        ({"restart": "always"}, 0, ["error"], True),
+        ({"restart": "on-failure"}, 0, ["error"], False),
+        ({"restart": "on-failure"}, 1, ["error"] * 30, True),
+        ({"restart": "on-failure:2"}, 1, ["error"] * 2, True),
+        ({"restart": "on-failure:2"}, 1, ["error"] * 3, False),
+        ({"restart": "on-failure:10"}, 1, ["error"] * 30, True),  # Docker would have waited longer
+        (ONE_ATTEMPT, 1, ["error", "error"], False),
+        (ONE_ATTEMPT, 1, ["error", "kill", "error"], True),
+    ],
+)
+def test_only_an_exit_that_docker_follows_with_a_start_is_excused(
+    keys, exit_code, causes, is_excused
+):
+    """The worker ends once a second. Earlier rules did not ask for code or count."""
+    system = stack({"db": REDIS, "worker": {"command": "work", **keys}})
+    trace = [
+        Stopped(at_ns=at * 10**9, node="worker", incarnation=at, cause=cause, exit_code=exit_code)
+        for at, cause in enumerate(causes, 1)
+    ]
+
+    def excuses(rules):
+        scenario = Scenario(workload="set", nodes=1, options={WORKLOAD_RULES: rules})
+        return RulesOfRun(system, scenario).may_excuse(trace[-1], "", trace)
+
+    assert excuses(EVERYDAY_RULES) is is_excused
+    assert excuses(EVERYDAY_RULES - 1)
