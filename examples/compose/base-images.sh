@@ -42,5 +42,5 @@ elif [ $# -gt 0 ]; then
 else
     image_of reprise-example-etcd etcd
     image_of reprise-example-redis redis-server redis-cli sh setpriv cat chmod chown cut date env \
-        getent grep hostname id ln ls mkdir mv rm sed seq sleep sort stat sync touch tr wc
+        getent grep hostname id ln ls mkdir mv rm sed seq sleep sort stat sync timeout touch tr wc
 fi

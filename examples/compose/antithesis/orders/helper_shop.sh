@@ -1,7 +1,8 @@
 # What the commands share. Faults may keep the database from answering, which is no failure.
 
+# A database without power closes no connection, so only a timeout ends the wait.
 db() {
-    redis-cli -e -h db "$@"
+    timeout 5 redis-cli -e -h db "$@"
 }
 
 # assert TYPE MESSAGE COMMAND...: reports whether the command succeeds, as an SDK would.
