@@ -17,7 +17,7 @@ def services_phrase(results: RunResult) -> str:
 
 
 def limit_phrases(results: RunResult) -> list[str]:
-    """Return what the run of a compose file has not checked or not honoured."""
+    """Return what a run has not checked, or not honoured of a compose file."""
     idle = [
         f"no request went to {store}: its client does not support this workload"
         for store in results.idle_stores

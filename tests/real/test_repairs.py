@@ -2,6 +2,7 @@
 
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -22,6 +23,14 @@ protocol = "redis"
 [services]
 db = "{database}"
 worker.command = ["sh", "-c", '''{script}''']
+"""
+LOCKER = """
+import pymysql, sys, time
+cursor = pymysql.connect(host=sys.argv[1], user="root", ssl_disabled=True).cursor()
+cursor.execute("select get_lock('jobs', 4)")
+assert cursor.fetchone() == (1,)
+print("locked")
+time.sleep(600)
 """
 ASKS = "redis-cli -h {db-1} ping"
 WORKS = "while timeout 0.3 redis-cli -h {db-1} set key $(printf %0600d 1); do sleep 0.1; done"
@@ -181,3 +190,49 @@ def test_a_worker_that_starts_slowly_crashes_at_each_of_its_messages(tmp_path):
     result = application(tmp_path, f"sleep 3.5; while :; do {sends}; sleep 0.1; done", steps)
 
     assert result.facts["episodes"]["crashes at messages"] == 3
+
+
+@pytest.mark.long("variants")
+def test_a_worker_may_exit_when_its_database_loses_a_process(require, tmp_path):
+    """PostgreSQL then ends all its connections."""
+    require("postgresql", "is the dependency")
+    script = "psql -h {db-1} -U postgres template1 -c 'select pg_sleep(600)'"
+    steps = ["sleep 1000", "kill-process db-1 0", "sleep 2000"]
+
+    result = application(tmp_path, script, steps, "postgresql")
+
+    assert result.valid is True
+    assert result.facts["exits_during_outages"] > 0
+
+
+@pytest.mark.long("systems")
+@pytest.mark.parametrize("world", ["sim", "local"])
+@pytest.mark.parametrize("database", ["mariadb", "mysql"])
+def test_a_dependency_frees_the_locks_of_a_client_without_power(database, world, require, tmp_path):
+    """The worker exits unless it gets the lock that it had before its power loss."""
+    require(database, "is the dependency")
+    worker, system = tmp_path / "worker.py", tmp_path / "app.toml"
+    worker.write_text(LOCKER)
+    script = f"{sys.executable} {worker} {{db-1}}"
+    system.write_text(APPLICATION.format(script=script, database=database))
+    steps = ["sleep 3000", "power worker-1", "restore worker-1", "sleep 6000"]
+
+    result = reprise.run("set", **{**episode(system, steps), "world": world})
+
+    assert result.valid is True
+    assert (result.folder / "nodes/worker-1/node.log").read_text().startswith("locked\nlocked")
+
+
+@pytest.mark.long("variants")
+def test_a_machine_that_cannot_destroy_sockets_runs_a_system_and_says_so(tmp_path, monkeypatch):
+    """On such a kernel ``ss --kill`` succeeds, and does nothing."""
+    (tmp_path / "ss").symlink_to(shutil.which("true"))
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    system = tmp_path / "app.toml"
+    system.write_text(APPLICATION.format(script=WORKS, database="redis"))
+    command = [Path(__file__).parents[2] / "reprise", "run", "set", "--system", system]
+    command += ["--world=local", "--nemesis=power", "--time-limit=2", "-o", "interval_s=0.5"]
+
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    assert done.stdout.count("limit:     power losses are not silent") == 1, done

@@ -106,6 +106,16 @@ def in_namespace(namespace: str, words: Sequence[str]) -> list[str]:
     return [*entry, *words]
 
 
+def works_apart(words: Sequence[str], text: str) -> bool:
+    """Return whether a command with this input succeeds in a temporary network namespace."""
+    as_root = ["--user", "--map-root-user"] if os.geteuid() else []
+    try:
+        LocalRunner()(["unshare", *as_root, "--net", *words], text)
+    except WorldFailed:
+        return False
+    return True
+
+
 def missing_programs(names: Sequence[str]) -> list[str]:
     """Return those of `names` that are not installed."""
     return [name for name in names if shutil.which(name, path=search_path()) is None]

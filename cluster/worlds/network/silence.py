@@ -7,10 +7,13 @@ refused at once, and their timeouts cost no time.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
+from contextlib import suppress
+from functools import cache
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner
+from cluster.worlds.linux.programs import LocalRunner, missing_programs, works_apart
 from cluster.worlds.network.links import render_removal
 
 _TABLE = "reprise_power"
@@ -27,6 +30,32 @@ table ip {table} {{
 }}
 """
 """Bytes may still leave: a message just before a crash point is held until its sender is dead."""
+_DESTROY_A_SOCKET = """
+import os, socket, sys
+server = socket.create_server(("", 7000))
+os.system("ss --kill --tcp --numeric --listening sport = :7000")
+sys.exit(server.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+"""
+"""``ss`` also succeeds where the kernel refuses, so only the socket can tell."""
+_PACKAGES = {"nft": "nftables", "ss": "iproute2", "unshare": "util-linux"}
+_NOT_SILENT = "power losses are not silent here, so other nodes see them as kills"
+KEEPALIVE_S, KEEPALIVE_PROBES = 1, 60
+"""For the machine of a dependency. A partition of less than a minute breaks no connection."""
+
+
+@cache
+def why_not_silent() -> str:
+    """Return a line about what this machine lacks for a `Silence`; ``""`` if nothing. It is tried
+    in temporary network namespaces.
+    """
+    if missing := missing_programs([*_PACKAGES]):
+        remedy = f"apt-get install -y {_PACKAGES[missing[0]]}"
+        return f"{_NOT_SILENT}: {missing[0]} is missing ({remedy})"
+    if not works_apart(["nft", "-f", "-"], _RULES.format(table=_TABLE, peers="127.0.0.2")):
+        return f"{_NOT_SILENT}: nft cannot filter IPv4 (it needs CONFIG_NF_TABLES_IPV4)"
+    if not works_apart([sys.executable, "-I", "-S", "-"], _DESTROY_A_SOCKET):
+        return f"{_NOT_SILENT}: ss cannot destroy sockets (it needs CONFIG_INET_DIAG_DESTROY)"
+    return ""
 
 
 class Silence:
@@ -53,6 +82,13 @@ class Silence:
         if self._is_in_force:
             self._run(["nft", "-f", "-"], render_removal(_TABLE, "ip"))
             self._is_in_force = False
+
+    def shorten_keepalives(self) -> None:
+        """Let the node soon notice the silence of others, unless its settings are read-only."""
+        settings = {"time": KEEPALIVE_S, "intvl": KEEPALIVE_S, "probes": KEEPALIVE_PROBES}
+        with suppress(WorldFailed):
+            for name, value in settings.items():
+                self._run(["tee", f"/proc/sys/net/ipv4/tcp_keepalive_{name}"], str(value))
 
     def _run(self, words: Sequence[str], text: str = "") -> None:
         if not self._runner.is_elsewhere():

@@ -45,6 +45,8 @@ class HostFaults(NodeProcesses):
         self._leaderships: dict[str, Leadership] = {}
         """Of each service, once the nodes are made."""
         self._shared = SharedNetworks(containers_of(system))
+        self.why_not_silent = ""
+        """What this machine lacks for silent power losses, if the run should have them."""
         self._network_turn = asyncio.Lock()
         self._limits: dict[str, Limits] = {}
         self._directories = DataDirectories({name: folder / "nodes" / name for name in nodes})
@@ -58,12 +60,16 @@ class HostFaults(NodeProcesses):
         """
         for name, slot in self._slots.items():
             has_own_link = len(self.nodes) > 1 and self._shared.nodes_hit([name]) == [name]
-            if has_own_link and isinstance(slot.host, HostOnThisMachine):
-                slot.host.silence_power_losses(self._hosts.network)
-                service = slot.service
-                program = service.database if isinstance(service, Dependency) else service
-                if isinstance(program, Shipped):
-                    program.meets_silence = True
+            if not has_own_link or not isinstance(slot.host, HostOnThisMachine):
+                continue
+            self.why_not_silent = slot.host.silence_power_losses(self._hosts.network)
+            program = slot.service
+            if isinstance(program, Dependency):
+                # Or it would keep the locks of a silent client. MySQL has no setting for this.
+                slot.host.shorten_keepalives()
+                program = program.database
+            if isinstance(program, Shipped):
+                program.meets_silence = True
 
     async def cut(self, links: Sequence[tuple[str, str]]) -> None:
         """See `World`. The trace says who led before, because a cut works by whom it isolates."""

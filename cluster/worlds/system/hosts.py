@@ -116,10 +116,15 @@ class HostOnThisMachine(Protocol):
 
     disk: PowerDisk
 
-    def silence_power_losses(self, network: Any) -> None:
+    def silence_power_losses(self, network: Any) -> str:
         """From now on, let a power loss end no connection to another node of `network`, and let
         the host answer none of them until it starts a program again.
+
+        If this machine cannot do that, return a line that says why.
         """
+
+    def shorten_keepalives(self) -> None:
+        """Let sockets that ask for keep-alives send them after a second, not after two hours."""
 
     def kill_process(self, draw: int) -> str:
         """See `cluster.worlds.world.Programs`."""

@@ -20,6 +20,7 @@ from cluster.systems.compose.engine import NO_PULL, compose_command
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
 from cluster.worlds.linux.programs import module_path
+from cluster.worlds.network.silence import why_not_silent
 from cluster.worlds.platforms import require_simulator
 from commands.campaign.doctor.probe_image import COMMAND, probe_image
 from commands.campaign.doctor.probe_process import GRACE_S
@@ -45,7 +46,7 @@ def server_in_real_time(folder: Path) -> str:
     """Run a system in the world ``local``."""
     require_isolation()
     _run_server(folder, "system.py", "local")
-    return "--system FILE"
+    return "; ".join(filter(None, ["--system FILE", why_not_silent()]))
 
 
 def server_in_simulation(folder: Path) -> str:

@@ -234,6 +234,8 @@ def judge_system(
         services["not_honoured"] = [*limits_of(system, asked, observed.state), *deployment.notes]
         if plan.scenario.world == "docker":
             services["not_honoured"].append(limit_of_power_losses(deployment.containers))
+    if observed.why_not_silent:
+        services.setdefault("not_honoured", []).append(observed.why_not_silent)
     finished = judge_run(
         plan=plan,
         journal=observed.journal,

@@ -58,6 +58,7 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     service_programs: dict[str, str] = {}
     commands: list[tuple[str, ...]] = []
     """See `noted_commands`."""
+    why_not_silent: str = ""
     is_cut_off: bool = False
     wait: Wait | None = None
     """If it was cut off: the nodes that the world was waiting for."""
@@ -125,6 +126,7 @@ def observe(
         program=world.program,
         service_programs=world.service_programs,
         commands=noted_commands(world.system),
+        why_not_silent=world.why_not_silent,
         is_cut_off=is_cut_off,
         wait=wait,
         overdue=_overdue_work(world) if is_cut_off else "",

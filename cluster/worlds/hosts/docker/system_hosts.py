@@ -22,7 +22,7 @@ from cluster.node_names import OWN, service_of
 from cluster.systems.compose import deployment
 from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.worlds.disks.mounted.power_disk import NameRule, require_fuse
-from cluster.worlds.errors import WorldFailed, WorldUnavailable
+from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.docker.base import base_image
 from cluster.worlds.hosts.docker.cleanup import labels, remove_leftovers, remove_run
 from cluster.worlds.hosts.docker.command_output import output_of
@@ -47,7 +47,6 @@ from cluster.worlds.hosts.docker.waits import waiting_for_docker
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.images.node_files import Site
 from cluster.worlds.linux.guard import Guard
-from cluster.worlds.linux.programs import missing_programs
 from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
 from cluster.worlds.linux.short_path import short_path
 from cluster.worlds.network.faults import HostNetwork
@@ -107,10 +106,6 @@ class ContainerHosts:
     async def open(self) -> None:
         require_host()
         require_fuse()
-        if len(self._nodes) > 1 and missing_programs(["ss"]):
-            raise WorldUnavailable(
-                "ss is missing, which power losses need", "apt-get install -y iproute2"
-            )
         self._client = connect()
         self._undo.callback(Guard(containers=True).dismiss)
         try:

@@ -41,7 +41,7 @@ from cluster.worlds.linux.limits import limit_open_files
 from cluster.worlds.linux.process_tree import choose_victim, read_processes
 from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.network.faults import HostNetwork
-from cluster.worlds.network.silence import Silence
+from cluster.worlds.network.silence import Silence, why_not_silent
 from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
 
@@ -331,9 +331,16 @@ class ProgramHost(ABC):
             for number in itertools.count(seed)
         )
 
-    def silence_power_losses(self, network: HostNetwork) -> None:
+    def silence_power_losses(self, network: HostNetwork) -> str:
         """See `HostOnThisMachine`."""
-        self._silence = network.silence_of(self.name)
+        obstacle = why_not_silent()
+        self._silence = None if obstacle else network.silence_of(self.name)
+        return obstacle
+
+    def shorten_keepalives(self) -> None:
+        """See `HostOnThisMachine`."""
+        if self._silence is not None:
+            self._silence.shorten_keepalives()
 
     async def lose_power(self) -> None:
         """Kill the program, if it runs, and drop what was not fsynced; see `tear_by`."""

@@ -60,6 +60,7 @@ class Node:
         self.network = -1
         """The descriptor of its network namespace."""
         self.netmask = "255.255.255.0"
+        self.has_short_keepalives = False
         self.network_owner = self
         """The node whose address and ports it uses."""
         self.processes: dict[int, Process] = {}

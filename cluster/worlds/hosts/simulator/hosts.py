@@ -127,9 +127,13 @@ class SimulatedHost(ProgramHost):
             return ""
         return str(SUPERVISOR.kill_process(self.name, self._program.pid, draw))
 
-    def silence_power_losses(self, network: Any) -> None:
+    def silence_power_losses(self, network: Any) -> str:
         self._is_silenced = True
         SUPERVISOR.silence_power_losses(self.name)
+        return ""
+
+    def shorten_keepalives(self) -> None:
+        SUPERVISOR.shorten_keepalives(self.name)
 
     async def _switch_off(self) -> None:
         if self._is_silenced:

@@ -22,6 +22,7 @@ from cluster.worlds.hosts.simulator.tcp_sockets import (
 )
 from cluster.worlds.linux import linux_calls
 from cluster.worlds.linux.abi import int32
+from cluster.worlds.network.silence import KEEPALIVE_PROBES, KEEPALIVE_S
 
 KEEPALIVE, LINGER = (SOL_SOCKET, socket.SO_KEEPALIVE), (SOL_SOCKET, socket.SO_LINGER)
 SEND_BUFFER, RECEIVE_BUFFER = (SOL_SOCKET, socket.SO_SNDBUF), (SOL_SOCKET, socket.SO_RCVBUF)
@@ -48,6 +49,12 @@ _DEFAULTS = {
     (SOL_SOCKET, socket.SO_PROTOCOL): IPPROTO_TCP,
 }
 """The others are 0."""
+_WITH_SHORT_KEEPALIVES = {
+    **_DEFAULTS,
+    IDLE_S: KEEPALIVE_S,
+    INTERVAL_S: KEEPALIVE_S,
+    PROBES: KEEPALIVE_PROBES,
+}
 _RANGES = {
     **dict.fromkeys((IDLE_S, INTERVAL_S), range(1, 1 << 15)),
     **dict.fromkeys((PROBES, _SYN_COUNT), range(1, 128)),
@@ -92,7 +99,8 @@ _VALUE_MAX = 256
 
 def setting(one: TcpSocket, option: Option) -> int:
     """Return an option that is a number, or its default."""
-    return one.value(option, _DEFAULTS.get(option, 0))
+    defaults = _WITH_SHORT_KEEPALIVES if one.node.has_short_keepalives else _DEFAULTS
+    return one.value(option, defaults.get(option, 0))
 
 
 def is_length(thread: Thread, address: int) -> bool:

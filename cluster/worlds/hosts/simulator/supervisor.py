@@ -476,6 +476,10 @@ class Supervisor:
         """Let the armed power losses of a node be as silent as `switch_off`."""
         self._silenced.add(self._nodes[name])
 
+    def shorten_keepalives(self, name: str) -> None:
+        """See `cluster.worlds.system.hosts.HostOnThisMachine`."""
+        self._nodes[name].has_short_keepalives = True
+
     def switch_off(self, name: str, pid: int) -> None:
         """Kill the program `pid`. Other nodes hear nothing of its node until its next start."""
         self.network.switch_off(self._nodes[name])
