@@ -168,6 +168,8 @@ class _Runner:
             await self._step(*shlex.split(text))
             if self._is_stuck():
                 break
+        if self._course.coming:
+            self._note_cut()
         await self.undo()
         if self._is_stuck() and (self._signals.is_drawn or done.get("is_overdue")):
             self._signals.is_stuck = True

@@ -57,7 +57,8 @@ class PromiseBacklog:
         self.awaited = {
             (action.name, frozen(args)): args
             for action in self._definition.reads
-            if self._definition.rules_of(action.name, eventual=True)
+            # One without a weight may be meant for a system at rest.
+            if action.weight and self._definition.rules_of(action.name, eventual=True)
             for args in [*self._arguments_of(action)][-READS_MAX:]
         }
 

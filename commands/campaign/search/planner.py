@@ -119,11 +119,21 @@ class Planner:
             self._recall_entries(record)
 
     def _recall_entries(self, record: RunRecord) -> None:
-        number, due = record.seed - self.scenario.seed, self._checklist.due() or ()
-        if begun := tuple(one for one in due if one in record.facts.get(ENTRIES_BEGUN, ())):
-            place = self._place(number)._replace(due=begun)
-            self._listed[number] = _attempt_at(self.scenario, place, self.mode)
+        """Plan an earlier seed again, to know which everyday faults it had."""
+        number = record.seed - self.scenario.seed
+        if ENTRIES_BEGUN in record.facts and (due := self._checklist.due()):
+            self._hand_out(self._attempt(number, due))
             self._checklist.learn(number, record.facts, is_judged=record.is_judged)
+
+    def _hand_out(self, attempt: Attempt) -> Attempt:
+        tried = self._checklist.hand_out(attempt.number, attempt.scenario.drawn.entries)
+        self._listed[attempt.number] = _with_drawn(attempt, messages_tried=tried)
+        return self._listed[attempt.number]
+
+    def _attempt(self, number: int, due: tuple[str, ...], left_s: float = inf) -> Attempt:
+        workload = self._turns.workload(number) or self.scenario.workload
+        place = self._place(number)._replace(left_s=left_s, due=due)
+        return _attempt_at(replace(self.scenario, workload=workload), place, self.mode)
 
     def _place(self, number: int) -> Place:
         listed = sum(one < number for one in self._listed)
@@ -139,8 +149,7 @@ class Planner:
         given = replace(self.scenario, workload=workload or self.scenario.workload)
         if (due := self._checklist.due()) is None:
             return None
-        place = self._place(self._number)._replace(left_s=left_s, due=due)
-        fresh = _attempt_at(given, place, self.mode)
+        fresh = self._attempt(self._number, due, left_s)
         if fresh.scenario.time_limit_s > left_s and not fresh.is_first:
             return None
         if fresh.scenario.workload == self._turns.untried:
@@ -153,9 +162,8 @@ class Planner:
         self._number += 1
         if self._lasting_exits:
             fresh = _with_drawn(fresh, lasting_exits=tuple(self._lasting_exits))
-        if due and (entries := fresh.scenario.drawn.entries):
-            tried = self._checklist.hand_out(fresh.number, entries)
-            fresh = self._listed[fresh.number] = _with_drawn(fresh, messages_tried=tried)
+        if due and fresh.scenario.drawn.entries:
+            fresh = self._hand_out(fresh)
         return self.steering.attempt(fresh) if self.mode.steered else fresh
 
     def attempt_of(self, record: RunRecord) -> Attempt:

@@ -23,7 +23,7 @@ from cluster.worlds.tape import Stream, Tape
 from commands.campaign.seeds import kinds_of_run as kinds
 from commands.campaign.seeds.settings import pick
 from commands.campaign.systems.everyday_list import is_application
-from commands.campaign.systems.faults import episode_scope, everyday_list
+from commands.campaign.systems.faults import episode_scope, everyday_list, planned_entries
 from commands.campaign.systems.joint_scenarios import with_workloads
 from harness.scenario import (
     ALL_NEMESES,
@@ -306,16 +306,21 @@ def _with_deadline(plan: Scenario, system: System, place: Place, *, is_chosen: b
         length_s = min(round(length_s, 1), left_s)
     budget_s = max(length_s, left_s) if left_s < SECONDS_MAX else 0.0
     if plan.kind in (EVERYDAY, MESSAGES) or is_application(system):
-        budget_s = min(length_s + OVERRUN_S, budget_s or SECONDS_MAX)
+        # With a lower limit of the user's, no seed would ever complete a long pause.
+        first_s = sum(_costs_s(plan, system)[:1]) * ENTRIES_SLOWER[plan.simulated]
+        budget_s = min(max(length_s, first_s * is_chosen) + OVERRUN_S, budget_s or SECONDS_MAX)
     ends_early = plan.simulated and plan.kind != kinds.CRASH
     drawn = replace(plan.drawn, budget_s=budget_s, ends_early=ends_early)
     return replace(plan, time_limit_s=length_s, drawn=drawn)
 
 
+def _costs_s(plan: Scenario, system: System) -> list[float]:
+    return [entry.cost_s for entry in planned_entries(plan, system)] if plan.drawn.entries else []
+
+
 def _time_for_entries(plan: Scenario, system: System, place: Place, left_s: float) -> float:
     """Return the time limit of a seed that ends sooner if its entries are done."""
-    listed = everyday_list(plan, system)
-    cost_s = sum(entry.cost_s for entry in listed if entry.name in plan.drawn.entries)
+    cost_s = sum(_costs_s(plan, system))
     length_s = max(cost_s, _sizes(plan)[EVERYDAY].seconds) * ENTRIES_SLOWER[plan.simulated]
     if not place.listed:
         left_s = max(LOAD_MIN_S, FIRST_ENTRIES_SHARE * left_s)

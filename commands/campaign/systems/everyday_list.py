@@ -27,10 +27,11 @@ def list_for(system: System, scopes: Iterable[Scope], settle_s: float) -> list[e
         kind = kind_of(system, service)
         is_dependency = _is_dependency(system, scope.nodes[0])
         faults = [*(everyday.OF_DEPENDENCIES if is_dependency else everyday.OF_OWN_SERVICES)]
-        if service == OWN:  # it loses its power in the closing crash
+        if service == OWN:
             faults.append(everyday.BURST)
-        elif not is_dependency and not is_worker(kind):  # others may depend on it all the same
-            faults += [everyday.POWER_LOSS, everyday.PARTITION]
+        if not is_dependency and not is_worker(kind):  # others may depend on it all the same
+            faults.append(everyday.POWER_LOSS)
+            faults += [] if service == OWN else [everyday.PARTITION]
         target = everyday.Target(scope, is_dependency, has_client(kind))
         entries += everyday.entries_of(target, faults, settle_s)
     return everyday.cheapest_first(entries)

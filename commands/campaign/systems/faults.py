@@ -98,7 +98,7 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
     pace = INTERVALS_S if scenario.nemesis else _UNNAMED_S
     packages = at_services(random_packages(names, options, pace), system, options, _VERBS)
     if "scope" in options and scenario.kind == EVERYDAY:
-        episodes = everyday_episodes(_planned_entries(scenario, system), scenario.rate)
+        episodes = everyday_episodes(planned_entries(scenario, system), scenario.rate)
         packages = [msgspec.structs.replace(packages[0], generator=episodes)]
     package = with_ending(packages, ending, first=strikes)
     if "scope" in options:
@@ -127,10 +127,11 @@ def everyday_list(scenario: Scenario, system: System) -> list[Entry]:
     return list_for(system, scopes, stated.get("settle_s", system.settle_s))
 
 
-def _planned_entries(scenario: Scenario, system: System) -> list[Entry]:
+def planned_entries(scenario: Scenario, system: System) -> list[Entry]:
+    """Return the entries of a seed. Raises UserMistake for one that it cannot have."""
     possible = {entry.name: entry for entry in everyday_list(scenario, system)}
     for name in scenario.drawn.entries:
-        check_word("drawn.entries:", name, possible)
+        check_word(f"drawn.entries in the world {scenario.world}:", name, possible)
     return [possible[name] for name in scenario.drawn.entries]
 
 

@@ -175,6 +175,7 @@ def went_through(
         for what, fact in (
             ("crashes at messages",) * 2,
             ("crashes in recovery",) * 2,
+            ("messages awaited in vain",) * 2,
             (OVERDUE, OVERDUE),
             ("disk errors met", "disk errors"),
             ("waits in vain with no fault in force", "waits in vain"),

@@ -10,7 +10,7 @@ import pytest
 from cluster.worlds.tape import Stream
 from cluster.worlds.time_spent import LATE_EFFECTS, LOAD, RECOVERIES, SPENT, TimeSpent
 from commands.campaign.search.checklist import TRIES_MAX, Checklist
-from commands.campaign.search.planner import MIXED, Planner
+from commands.campaign.search.planner import Planner, SearchMode
 from commands.campaign.search.run_record import AttemptResult, RunRecord
 from commands.campaign.search.verdict import Demands, everyday_table, judge_search
 from commands.campaign.subjects.catalogue import subject_of
@@ -30,7 +30,8 @@ OF_OWN = {"clean stop", "kill", "long pause", "kill of one process", "crashes at
 
 def planner(earlier=(), **fields):
     usual = {"workload": "jobs", "system": OUTBOX, "world": "local", "nodes": 1}
-    return Planner(Scenario(**usual | fields), None, MIXED, earlier)
+    mode = SearchMode(profiles=True, chosen=frozenset(fields))
+    return Planner(Scenario(**usual | fields), None, mode, earlier)
 
 
 def facts_of(*entries, **completion):
@@ -60,7 +61,7 @@ def faults_by_service(**fields):
 def test_the_list_follows_from_the_description():
     """Own services and dependencies have different faults."""
     assert faults_by_service() == {
-        "system": {*OF_OWN, "burst"},
+        "system": {*OF_OWN, "burst", "power loss"},
         "relay": OF_OWN,
         "db": {"restart", "power loss", "partition", "lost replies"},
     }
@@ -69,7 +70,9 @@ def test_the_list_follows_from_the_description():
 def test_the_list_has_only_what_applies():
     """Containers show no messages; clusters and named faults have no list."""
     assert faults_by_service(world="docker")["db"] == {"restart", "power loss", "partition"}
-    assert faults_by_service(system="redis", workload="set") == {"system": {*OF_OWN, "burst"}}
+    assert faults_by_service(system="redis", workload="set") == {
+        "system": {*OF_OWN, "burst", "power loss"}
+    }
     assert not faults_by_service(system="etcd", workload="set", nodes=3)
     assert not faults_by_service(nemesis=["kill"])
 
@@ -164,7 +167,7 @@ def test_an_entry_that_the_system_lacks_is_refused():
     seed = planner().next_attempt().scenario
     renamed = msgspec.structs.replace(seed, drawn=Drawn(kind=EVERYDAY, entries=("mail: kill",)))
 
-    with pytest.raises(UserMistake, match=r"drawn\.entries: 'mail: kill'"):
+    with pytest.raises(UserMistake, match=r"drawn\.entries in the world local: 'mail: kill'"):
         subject_of(OUTBOX).check(renamed)
 
 
@@ -214,3 +217,22 @@ def test_each_node_leads_in_a_share_of_a_clusters_seeds():
     seeds = [search.next_attempt().scenario for _ in range(8)]
 
     assert [one.drawn.all_lead for one in seeds if one.kind == "episodes"][:4] == [False, True] * 2
+
+
+def test_a_low_time_limit_leaves_time_for_one_long_pause():
+    """Otherwise no budget would complete the list."""
+    search = planner(time_limit_s=5.0, options={"settle_s": 30})
+
+    seeds = [search.next_attempt().scenario.drawn for _ in range(6)]
+
+    pause = next(one for one in seeds if one.entries[0].endswith("long pause"))
+    assert pause.budget_s > 31
+
+
+def test_a_search_that_goes_on_knows_the_simulated_seeds_before_it():
+    """It may have to run one of them again, for its report."""
+    search = planner(world="sim")
+    attempt = search.next_attempt()
+    record = finish(search, attempt, 1)
+
+    assert planner([record], world="sim").attempt_of(record) == attempt
