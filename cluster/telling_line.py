@@ -17,6 +17,7 @@ from itertools import pairwise, takewhile
 from typing import NamedTuple
 
 from cluster.log_record import LogRecord, plain_text, read_record
+from cluster.random_tokens import without_tokens
 
 MESSAGE_MAX = 240
 """Characters of a line without its particulars."""
@@ -264,20 +265,34 @@ def without_particulars(line: str, nodes: Collection[str] = ()) -> str:
 
     The prefix of the log and the folders of paths are left out. Numbers, times, addresses, ids and
     the names of `nodes` all become ``N``: an id may by chance have only digits.
+
+    Entries and memories of users have these texts, so what this returns must not change.
     """
+    return _steady(line, nodes, keeps_tokens=True)
+
+
+def signed_message(line: str, nodes: Collection[str] = ()) -> str:
+    """Return `line` as a signature has it: `without_particulars`, and without random tokens."""
+    return _steady(line, nodes, keeps_tokens=False)
+
+
+def _steady(line: str, nodes: Collection[str], *, keeps_tokens: bool) -> str:
     names = "|".join(map(re.escape, sorted(filter(None, nodes), key=len, reverse=True)))
     line = plain_text(line[:_LINE_MAX]).strip()
     # One prefix may hide another, as when a wrapper logs the line of its child.
     for _ in range(_ROUNDS_MAX):
-        before, line = line, _generalised(read_record(line).message or line, names)
+        message = read_record(line).message or line
+        before, line = line, _generalised(message, names, keeps_tokens=keeps_tokens)
         if line == before:
             break
     return line
 
 
-def _generalised(message: str, names: str) -> str:
+def _generalised(message: str, names: str, *, keeps_tokens: bool) -> str:
     for pattern, replacement in _PARTICULARS:
         message = pattern.sub(replacement, message)
+    if not keeps_tokens:
+        message = without_tokens(message)
     if names:
         message = re.sub(rf"(?<![^\W_])(?:{names})(?![^\W_])", "N", message)
     message = _WORD_WITH_DIGIT.sub(_without_digits, " ".join(message.split()))
