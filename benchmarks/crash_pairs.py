@@ -17,11 +17,13 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+
+from cluster.backtraces import crash_behind
+from cluster.telling_line import telling_line
+from harness.checkers.signature import error_and_place, signed_fields, with_place
+
 ROOT = Path(__file__).resolve().parents[1]
-sys.path.insert(0, str(ROOT))
-
-from cluster.telling_line import telling_line, without_particulars
-
 RECORDED = ROOT / "tests/corpora/crash_logs.json.gz"
 RUNS = 10
 
@@ -81,7 +83,8 @@ def crashes(program: Program, *, is_edited: bool) -> Iterator[tuple[str, str]]:
 
 def message_of(log: str) -> str:
     """Return the message in the signature of a node that has ended with this `log`."""
-    return without_particulars(telling_line(log))
+    line = telling_line(log)
+    return with_place(*error_and_place(signed_fields(line, crash_behind(line, log), ())))
 
 
 def main() -> None:

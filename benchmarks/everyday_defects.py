@@ -27,7 +27,12 @@ PROGRAMS = ROOT / "benchmarks" / "everyday"
 # A run whose worker is stuck may end before the jobs are judged.
 LOST = {CAUSES["lost"], "rejoin: L3 (no job takes effect)"}
 DUPLICATED = {CAUSES["duplicated"]}
-LATE = {"prompt: jobs-are-done-soon"}
+LATE = {
+    (
+        "prompt: jobs-are-done-soon "
+        "(assert {call.args[0] for call in self.acknowledged(self.submit)} <= {*effects})"
+    )
+}
 VERDICTS = {True: "VALID", False: "INVALID"}
 SEARCHES = {"known": 3, "further": 1}
 

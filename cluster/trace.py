@@ -339,6 +339,18 @@ class Logged(_Fact, frozen=True, tag="logged"):
     error: str = ""
 
 
+class Backtrace(_Fact, frozen=True, tag="backtrace"):
+    """The root `error` and the `place` of a crash, see `cluster.backtraces`.
+
+    It belongs to the exit of its process if it `is_fatal`, and else to its next `Logged`. Only
+    checkers get it: a stored run has the log, and its findings have both fields.
+    """
+
+    error: str
+    place: str
+    is_fatal: bool
+
+
 class Asserted(_Fact, frozen=True, tag="asserted"):
     """The program of a system reported an assertion; without a `node` it was a client program.
 
@@ -435,6 +447,7 @@ Event = (
     | Fault
     | Transferred
     | Logged
+    | Backtrace
     | KeysStored
     | EpochBegun
     | VersionStarted

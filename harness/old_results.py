@@ -26,7 +26,9 @@ def _causes(summary: Mapping[str, Any]) -> list[dict[str, Any]]:
     groups = []
     for group in summary.get("causes") or ():
         valid = "unknown" if group["cause"].endswith(": unknown") else False
-        groups.append({"valid": valid, "entries": [], "known": "", "checker": "", **group})
+        groups.append(
+            {"valid": valid, "entries": [], "known": "", "checker": "", "rough_entry": "", **group}
+        )
     return groups
 
 

@@ -60,6 +60,8 @@ _SHOWN_FIELDS: Final = frozenset(
         "checker",
         "invariant",
         "signed_as",
+        "signed_message",
+        "signed_place",
         "message",
         "is_accepted",
         "is_consequence",

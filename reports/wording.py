@@ -16,6 +16,7 @@ from cluster.trace import (
     Armed,
     Asserted,
     AssertionsUnread,
+    Backtrace,
     Committed,
     EpochBegun,
     Event,
@@ -367,6 +368,10 @@ def _repaired(event: Repaired) -> str:
     return f"could not be repaired: {event.error}" if event.error else "was repaired"
 
 
+def _backtrace(event: Backtrace) -> str:
+    return f"printed the backtrace of {event.error}"
+
+
 def _exit_excused(event: ExitExcused) -> str:
     if event.needed == event.node:
         return "was allowed to exit, because one of its processes was killed"
@@ -450,6 +455,7 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     WorkLost: _work_lost,
     ZerosLeft: _zeros_left,
     Repaired: _repaired,
+    Backtrace: _backtrace,
     ExitExcused: _exit_excused,
 }
 

@@ -350,7 +350,7 @@ def on_system(
         *own,
         *_client_checkers(variant, limits, is_built_in=is_built_in, reads_back=reads_back),
         *([DeadReplies(replies)] if reads_back else ()),
-        *node_checkers(limits, may_exit=may_exit),
+        *node_checkers(limits, may_exit=may_exit, rules=clients.rules if clients else NEWEST_RULES),
     )
     first = clients.first if clients else 0
     last_readers = range(first, first + nodes)
@@ -417,9 +417,8 @@ def _as_promise(
     is_eventual = any(rule.is_eventual for rule in definition.rules)
     if clients.signals and is_eventual and is_thorough:
         clients.signals.backlogs.append(load.backlog)
-    rules = PromiseChecker(
-        definition, patience_ns(limits.recovery_ns, limits.settle_ns), must_last=is_thorough
-    )
+    wait_ns = patience_ns(limits.recovery_ns, limits.settle_ns)
+    rules = PromiseChecker(definition, wait_ns, rules=clients.rules)
     checkers = (
         WithCircumstances(rules),
         *(one for one in workload.checkers if definition_in([one]) is not definition),
@@ -534,14 +533,16 @@ def _needs_trace(checker: Checker) -> bool:
     return getattr(checker, "needs_trace", False)
 
 
-def node_checkers(limits: RecoveryLimits, *, may_exit: bool) -> list[Checker]:
+def node_checkers(
+    limits: RecoveryLimits, *, may_exit: bool, rules: int = NEWEST_RULES
+) -> list[Checker]:
     """Return the checkers of what the nodes of any system do."""
     return [
         CrashFacts(),
         *([] if may_exit else [WithCircumstances(UnexpectedExits())]),
         WithCircumstances(LoggedErrors()),
         Assertions(),
-        WithCircumstances(Rejoin(limits.rejoin_ns)),
+        WithCircumstances(Rejoin(limits.rejoin_ns, doubts_repairs=rules >= EVERYDAY_RULES)),
     ]
 
 

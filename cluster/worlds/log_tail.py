@@ -3,6 +3,7 @@
 import os
 from pathlib import Path
 
+from cluster.backtraces import Crash, crash_behind
 from cluster.masking.in_force import masked
 from cluster.telling_line import telling_line
 
@@ -24,3 +25,10 @@ def log_tail(log: Path, start: int = 0, size_max: int = _TAIL_BYTES) -> str:
 def error_in(log: Path, start: int = 0) -> str:
     """Return the telling line of a program that has failed, whose output begins at byte `start`."""
     return telling_line(log_tail(log, start, _BACKTRACE_BYTES))
+
+
+def failure_in(log: Path, start: int = 0) -> tuple[str, Crash | None]:
+    """Return the same line, and the crash for which it stands if there is a backtrace."""
+    output = log_tail(log, start, _BACKTRACE_BYTES)
+    line = telling_line(output)
+    return line, crash_behind(line, output)

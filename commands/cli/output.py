@@ -143,6 +143,8 @@ def _accepted_lines(summary: Summary) -> list[str]:
     for group in summary.accepted:
         entries = group["entries"] or [f"{named_cause(group['cause'])}, of a dependency"]
         lines += [f"  accepted:  {entry}" for entry in entries]
+        if rough := group.get("rough_entry"):
+            lines.append(f"    to hide no other bug, write that in place of: {rough}")
         lines += _wrapped("    known:   ", group["known"])
         if summary.is_search:
             kept = f"; kept: {group['run']}" if group["run"] else ""

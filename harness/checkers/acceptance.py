@@ -11,20 +11,20 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.trace import Repaired, Stopped
+from cluster.trace import Event, Repaired, Stopped
 from cluster.weakness import Weakness, known_as
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.entries import EVERY_CAUSE, Entry, escaped, is_covered
 from harness.checkers.evidence import finding, obstructed, untested
-from harness.checkers.exits import message_of
+from harness.checkers.exits import ExitSigner
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import in_order, is_cause
-from harness.checkers.run.circumstances import FaultsBefore
+from harness.checkers.run.circumstances import REPAIR, FaultsBefore
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.read_back import end_of_faults
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.wrong_answers import WrongAnswers
-from harness.checkers.signature import cause_in
+from harness.checkers.signature import Cause, cause_in, rough_cause_in
 from harness.checkers.traits import Traits
 
 __all__ = ["EVERY_CAUSE", "MASKED", "Acceptance", "Sighting", "is_covered"]
@@ -45,6 +45,12 @@ class Sighting(msgspec.Struct, frozen=True, omit_defaults=True):
     checker: str = ""
     of_dependency: bool = False
     """Whether it is a weakness of a dependency, which needs no entry."""
+    signature: Cause | None = None
+    """What `cause` is the text of. Runs of earlier releases lack it."""
+    rough: Cause | None = None
+    """Its rough signature, if that is another."""
+    rough_entry: str = ""
+    """The user's entry that accepts it by that signature, and so may accept other bugs too."""
 
 
 class Acceptance(msgspec.Struct, frozen=True):
@@ -55,12 +61,14 @@ class Acceptance(msgspec.Struct, frozen=True):
     entries: Sequence[str] = ()
     weaknesses: Mapping[str, Sequence[Weakness]] = {}
     dependencies: frozenset[str] = frozenset()
+    doubts_repairs: bool = True
+    """Whether a loss after a repair needs an entry that says so; not in replays of older runs."""
 
-    def accepts_exit(self, ending: Stopped, nodes: Sequence[str]) -> bool:
+    def accepts_exit(self, ending: Stopped, nodes: Sequence[str], trace: Sequence[Event]) -> bool:
         """Return whether the cause for which a node has ended is accepted."""
-        message = message_of(ending, nodes)
+        signed = ExitSigner(trace, nodes).fields(ending)
         # Every entry with this message covers the line in the log, see `Entry.covers`.
-        found = finding(LoggedErrors.name, "no-unexpected-failure", "", ending, message=message)
+        found = finding(LoggedErrors.name, "no-unexpected-failure", "", ending, **signed)
         return self._sighting(Finding.of(found), None).is_accepted
 
     def mark(
@@ -84,24 +92,38 @@ class Acceptance(msgspec.Struct, frozen=True):
         return [*dict.fromkeys(sightings)]
 
     def _sighting(self, found: Finding, faults: FaultsBefore | None) -> Sighting:
-        signature = cause_in(found).signature
-        words = escaped(signature.words)
+        signature, rough = cause_in(found).signature, rough_cause_in(found).signature
         before, to_blame = faults.of(found) if faults else (frozenset[str](), frozenset[str]())
-        entry = str(Entry(words, to_blame))
-        known = known_as(entry, self.weaknesses.get(found.node or found.store, ()))
+        weaknesses = self.weaknesses.get(found.node or found.store, ())
+        known = max(known_as(_entry(one, to_blame), weaknesses) for one in (signature, rough))
         of_dependency = bool(known) and not faults and found.node in self.dependencies
-        with_all_faults = str(Entry(words, before))
-        is_listed = is_covered(with_all_faults, self.entries)
-        if is_listed and not is_covered(entry, self.entries):
-            entry = with_all_faults  # a night asks later whether the file still covers this entry
+        precise = self._covering(signature, before)
+        wider = [one for one in self._covering(rough, before) if one not in precise]
+        is_listed = bool(precise or wider)
+        if is_listed and not any(self._covering(one, to_blame) for one in (signature, rough)):
+            to_blame = before  # a night asks later whether the file still covers this entry
         return Sighting(
             cause=signature.stored,
-            entry=entry,
+            entry=_entry(signature, to_blame),
             is_accepted=of_dependency or is_listed,
             known=known,
             checker=signature.checker,
             of_dependency=of_dependency,
+            signature=signature,
+            rough=None if rough == signature else rough,
+            rough_entry=next(iter(wider), ""),
         )
+
+    def _covering(self, signature: Cause, faults: frozenset[str]) -> list[str]:
+        """Return the entries that accept `signature` after these `faults`."""
+        wanted = [_entry(signature, faults)]
+        if not self.doubts_repairs:
+            wanted.append(_entry(signature, faults - {REPAIR}))
+        return [one for one in self.entries if any(is_covered(each, [one]) for each in wanted)]
+
+
+def _entry(signature: Cause, faults: frozenset[str]) -> str:
+    return str(Entry(escaped(signature.words), faults))
 
 
 NOTHING_ACCEPTED: Final = Acceptance()

@@ -9,15 +9,17 @@ from collections.abc import Mapping, Sequence
 from cluster.trace import Event
 from harness.checkers.exits import exit_that_keeps_down
 from harness.checkers.finding import Finding
+from harness.checkers.run.rejoin import REPAIR_CURES
+from harness.checkers.signature import error_and_place
 from harness.checkers.traits import Promise
 
 
 def mark_consequences(found: Mapping[Promise, Sequence[Finding]], trace: Sequence[Event]) -> None:
     """Set ``is_consequence`` in the findings of failed checkers, which are given by promise."""
     # A panic that ends a node is found in its exit and again in its log.
-    first_checker: dict[tuple[str, str], str] = {}
+    first_checker: dict[tuple[str, str, str], str] = {}
     for one in found["nodes"]:
-        first = first_checker.setdefault((one.invariant, one.message), one.checker)
+        first = first_checker.setdefault((one.invariant, *error_and_place(one)), one.checker)
         if one.message and first != one.checker:
             one["is_consequence"] = True
     failed = dict.fromkeys(one.node for one in found["nodes"])
@@ -26,11 +28,13 @@ def mark_consequences(found: Mapping[Promise, Sequence[Finding]], trace: Sequenc
         return [node for node in failed if exit_that_keeps_down(trace, node, one.time_ns or 0)]
 
     for one in found["recovery"]:
+        if one.invariant == REPAIR_CURES:
+            continue
         down = down_at(one)
         if exit_that_keeps_down(trace, one.node, one.time_ns or 0):
             # Where programs may exit, this finding is the only one with the reason.
-            told = [other.message for other in found["nodes"] if other.node == one.node]
-            follows = one.node in down and one.message in ("", *told)
+            told = [error_and_place(other) for other in found["nodes"] if other.node == one.node]
+            follows = one.node in down and (not one.message or error_and_place(one) in told)
         else:
             # It may wait for the nodes that are down, but not if the system serves without them.
             follows = bool(down and found["progress"])

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from harness.checkers.run.circumstances import FAULT_WORDS
+from harness.checkers.run.circumstances import FAULT_WORDS, REPAIR
 from harness.errors import allowed_names
 
 EVERY_CAUSE: Final = "*"
@@ -34,6 +34,9 @@ class Entry(NamedTuple):
         """Return whether this entry accepts all that `other` does."""
         if self.signature == EVERY_CAUSE:
             return True
+        # A repair may discard any amount of data, whichever fault has made it necessary.
+        if REPAIR in other.faults - self.faults:
+            return False
         return other.signature in self._signatures() and self.faults <= other.faults
 
     def _signatures(self) -> list[str]:

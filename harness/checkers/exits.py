@@ -3,10 +3,12 @@ why they are down.
 """
 
 from collections.abc import Collection, Sequence
-from typing import Final
+from typing import Any, Final
 
-from cluster.telling_line import is_error, without_particulars
-from cluster.trace import Event, ExitExcused, Started, Stopped
+from cluster.backtraces import Crash
+from cluster.telling_line import is_error
+from cluster.trace import Backtrace, Event, ExitExcused, Started, Stopped
+from harness.checkers.signature import signed_fields
 
 _BY_ITSELF: Final = ("error", "halt")
 _SIGNALLED: Final = 128
@@ -25,15 +27,40 @@ def excused_exits(trace: Sequence[Event]) -> set[tuple[str, int]]:
     return {(one.node, one.incarnation) for one in trace if isinstance(one, ExitExcused)}
 
 
+class ExitSigner:
+    """Knows the backtraces with which the processes of a run have ended."""
+
+    def __init__(self, trace: Sequence[Event], nodes: Collection[str]) -> None:
+        self._nodes = nodes
+        self._crashes = {
+            (one.node, one.incarnation): Crash(one.error, one.place)
+            for one in trace
+            if isinstance(one, Backtrace) and one.is_fatal
+        }
+
+    def words(self, ending: Stopped) -> str:
+        """Return the telling line of this exit, and the root of its error if that is another."""
+        crash = self._crashes.get((ending.node, ending.incarnation))
+        if not crash or crash.error.rpartition(": ")[2] in ending.message:
+            return ending.message
+        return f"{ending.message} (caused by {crash.error})"
+
+    def fields(self, ending: Stopped) -> dict[str, Any]:
+        """Return the fields that sign a finding about this exit."""
+        signal = signal_of(ending)
+        if signal and not is_error(ending.message):
+            # It had no time to say why. What it happened to log last differs from seed to seed.
+            return {"message": f"ended by {signal}"}
+        # As processes, but not in simulation, nodes of the reference cluster say their names first.
+        line = ending.message.removeprefix(f"{ending.node}: ")
+        crash = self._crashes.get((ending.node, ending.incarnation))
+        fields = signed_fields(line, crash, self._nodes)
+        return fields if fields["message"] else {"message": "ended without a message"}
+
+
 def message_of(ending: Stopped, nodes: Collection[str]) -> str:
-    """Return the message in the signature of an exit."""
-    signal = signal_of(ending)
-    if signal and not is_error(ending.message):
-        # It had no time to say why. What it happened to log last differs from seed to seed.
-        return f"ended by {signal}"
-    # As processes, but not in simulation, nodes of the reference cluster begin with their names.
-    line = ending.message.removeprefix(f"{ending.node}: ")
-    return without_particulars(line, nodes) or "ended without a message"
+    """Return the message in the rough signature of an exit."""
+    return str(ExitSigner((), nodes).fields(ending)["message"])
 
 
 def exit_that_keeps_down(trace: Sequence[Event], node: str, time_ns: int) -> Stopped | None:

@@ -28,6 +28,12 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     """What tells two violations of the rule apart: a word such as ``lost``, or the program's own
     telling line without its particulars.
     """
+    signed_message: str = ""
+    """What the signature has in place of `message`: the root of a chain of errors without random
+    tokens, or the assert of a rule.
+    """
+    signed_place: str = ""
+    """The function of the program in which that error arose."""
 
     is_consequence: bool = False
     """Whether it merely follows from another finding, see `harness.checkers.consequences`."""

@@ -1,17 +1,22 @@
 """The signature of a cause: the one answer to whether two findings show the same bug.
 
 It is the checker, the rule that was broken, and a message that tells two violations of that rule
-apart. It has nothing that differs between two seeds of one bug: no number, node or fault.
+apart; for a crash also its place. It has nothing that differs between two seeds of one bug: no
+number, node or fault.
+
+A finding also has a *rough* signature, with the telling line and no place. Entries, memories and
+runs of earlier releases have that one, and it stands for every cause that shares it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 import msgspec
 
-from cluster.telling_line import without_particulars
+from cluster.backtraces import Crash
+from cluster.telling_line import signed_message, without_particulars
 from harness.checkers.finding import Finding
 from harness.checkers.invariant_names import CODES, name_of
 
@@ -21,7 +26,7 @@ _EXIT: Final = CODES["no-unexpected-failure"]
 
 
 class Cause(msgspec.Struct, frozen=True):
-    """Why a run is invalid. `checker`, `anomaly` and `message` are its signature.
+    """Why a run is invalid. `checker`, `anomaly`, `message` and `place` are its signature.
 
     `code_point` is the crash that preceded the anomaly in a replica of the reference cluster. It
     is no part of the signature, because one bug shows after many crashes. But shrinking and a
@@ -32,11 +37,12 @@ class Cause(msgspec.Struct, frozen=True):
     anomaly: str
     code_point: str = ""
     message: str = ""
+    place: str = ""
 
     @property
     def signature(self) -> Cause:
         """What is equal for all findings of one bug."""
-        return Cause(self.checker, self.anomaly, message=self.message)
+        return Cause(self.checker, self.anomaly, message=self.message, place=self.place)
 
     @property
     def words(self) -> str:
@@ -55,21 +61,50 @@ class Cause(msgspec.Struct, frozen=True):
         an earlier release, which stored no messages.
         """
         other = cause_in(found)
+        alike = (("", ""), (other.message, other.place), (rough_cause_in(found).message, ""))
         return (
             self.checker == other.checker
             and self.anomaly in (other.anomaly, found.invariant)
-            and self.message in ("", other.message)
+            and (self.message, self.place) in alike
             and self.code_point in ("", found.crash_point)
         )
 
     def _text(self, anomaly: str) -> str:
-        message = f" ({self.message})" if self.message else ""
+        message = f" ({with_place(self.message, self.place)})" if self.message else ""
         after = f", after {self.code_point}" if self.code_point else ""
         return f"{self.checker}: {anomaly}{message}{after}"
 
 
+def with_place(message: str, place: str) -> str:
+    """Return both in words."""
+    return f"{message}, in {place}" if place else message
+
+
+def signed_fields(line: str, crash: Crash | None, nodes: Collection[str]) -> dict[str, Any]:
+    """Return the fields that sign a finding with a program's `line`, and the `crash` behind it."""
+    error, place = crash or (line, "")
+    fields = {"message": without_particulars(line, nodes)}
+    if (message := signed_message(error, nodes)) != fields["message"]:
+        fields["signed_message"] = message
+    return {**fields, "signed_place": place} if place else fields
+
+
+def error_and_place(fields: Mapping[str, Any]) -> tuple[str, str]:
+    """Return what is equal in the findings that several checkers make of one crash."""
+    found = Finding.of(fields)
+    return found.signed_message or found.message, found.signed_place
+
+
 def cause_in(fields: Mapping[str, Any]) -> Cause:
     """Return the cause of one finding."""
+    found = Finding.of(fields)
+    rough = rough_cause_in(found)
+    message = found.signed_message or rough.message
+    return msgspec.structs.replace(rough, message=message, place=found.signed_place)
+
+
+def rough_cause_in(fields: Mapping[str, Any]) -> Cause:
+    """Return the cause of one finding with its rough signature."""
     found = Finding.of(fields)
     anomaly, message = found.signed_as or found.invariant, found.message
     if not anomaly:

@@ -12,7 +12,7 @@ from typing import Any, Final, TypedDict
 
 import msgspec
 
-from cluster.telling_line import without_particulars
+from cluster.telling_line import signed_message, without_particulars
 from harness.checkers.checker import Verdict
 from harness.checkers.finding import Finding
 from harness.history.operation import Operation
@@ -26,6 +26,8 @@ _TYPES: Final[Mapping[str, Any]] = {
     **dict.fromkeys(("times", "rows_differing", "contradicts"), int),
     "steps": list[_Step],
     "cycles": list[list[_Step]],
+    # Only Reprise may excuse a finding.
+    **dict.fromkeys(("is_accepted", "is_consequence")),
     "rows": None,  # only replicas of the reference cluster have these
     **dict.fromkeys(("unsynced", "zeros"), list[str]),
 }
@@ -63,6 +65,10 @@ def _finding(given: Any, checker: str, nodes: Collection[str]) -> Finding:
     found = Finding(checker=checker, what=str(what))
     for name, value in fields.items():
         found[name if _fits(name, value) else f"given_{name}"] = value
+    is_named = found.invariant or found.signed_as
+    words = found.message or ("" if is_named else found.what.partition("\n")[0])
+    if (signed := signed_message(words, nodes)) != without_particulars(words, nodes):
+        found.update(signed_message=signed)
     if (general := without_particulars(found.message, nodes)) != found.message:
         found.update(given_message=found.message, message=general)
     return found

@@ -54,6 +54,7 @@ class Group(msgspec.Struct, frozen=True):
     """The lines that accept it; none for a weakness of a dependency."""
     known: str = ""
     checker: str = ""
+    rough_entry: str = ""
     """See `Sighting`."""
 
 
@@ -106,8 +107,11 @@ def with_entries(groups: Iterable[Group], sightings: Collection[Sighting]) -> li
         entries = without_covered(one.entry for one in own if not one.of_dependency)
         known = max((one.known for one in own), default="")
         checker = own[0].checker if own else ""
+        rough = max((one.rough_entry for one in own), default="")
         completed.append(
-            msgspec.structs.replace(group, entries=entries, known=known, checker=checker)
+            msgspec.structs.replace(
+                group, entries=entries, known=known, checker=checker, rough_entry=rough
+            )
         )
     return completed
 

@@ -74,6 +74,8 @@ class CrashCause(msgspec.Struct, kw_only=True):
     advice: str
     message: str = ""
     """The symptom without its particulars. All of its failures have this one."""
+    rough_message: str = ""
+    """See `commands.campaign.explore.symptom.Symptom`."""
     hang_s: float = 0.0
     """If the check did not end: how long it was waited for."""
     failures: int = 1
@@ -95,6 +97,8 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """The named lines of the operations that are to blame."""
     entry: str = ""
     """What stands for it in the file of ``--accept``. It has no line numbers."""
+    entry_without_place: str = ""
+    """The same with `rough_message`, if that differs. It covers this cause too."""
     rough_entries: dict[str, list[str]] = {}
     """The entries without a message that cover it, each with its `lines`. One that names no kind
     stands for all of `KINDS_OF_A_CRASH`.

@@ -20,7 +20,7 @@ from typing import Final, Literal
 import msgspec
 from msgspec.structs import replace
 
-from harness.checkers.entries import is_covered
+from harness.checkers.entries import Entry, escaped, is_covered, parse_entry
 from harness.records.confidence import clean_runs_needed
 from harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
 
@@ -75,17 +75,28 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     """Why the reproducer gave no result in the last night."""
     marks: tuple[Mark, ...] = ()
     """One for each of the last nights, the newest last."""
+    former_signature: str = ""
+    """The rough signature under which it was known before it got a precise one."""
 
     @property
     def signature(self) -> str:
         """The signature in words."""
         return self.example.signature
 
-    def has_signature(self, signature: str) -> bool:
-        """Return whether `signature` is this cause. One without its message stands for any."""
+    def stands_for(self, seen: SeenCause) -> bool:
+        """Return whether `seen` has this signature. One without its message stands for any."""
         with_message = (f"{self.signature} (", f"{self.signature}; message: ")
-        return signature == self.signature or (
-            self.example.is_rough and signature.startswith(with_message)
+        return self.signature in (seen.signature, seen.rough_signature) or (
+            self.example.is_rough and seen.signature.startswith(with_message)
+        )
+
+    def once_included(self, seen: SeenCause, program: Program) -> bool:
+        """Return whether `seen` was a part of this cause, until signatures told them apart."""
+        if not seen.rough_signature:
+            return False
+        is_former = seen.rough_signature == self.former_signature
+        return seen.rough_signature == self.signature or (
+            is_former and program.hash in self.bad_programs
         )
 
     def is_accepted_by(self, accept: Sequence[str] | None) -> bool:
@@ -95,17 +106,27 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
             return self.state == "accepted"
         if not self.example.world:  # the lines of an exploration have another form
             return {*lines} <= {*accept}
-        return all(is_covered(line, accept) for line in lines)
+        both = zip(lines, _rough_lines(self.example), strict=True)
+        return all(is_covered(line, accept) or is_covered(rough, accept) for line, rough in both)
 
     def is_shown_by(self, seen: SeenCause, accept: Sequence[str] | None) -> bool:
         """Return whether `seen` is this cause. An accepted loss after a power loss is not the open
         loss without one, although both have one signature.
         """
-        if not self.has_signature(seen.signature):
+        if not self.stands_for(seen):
             return False
         if not seen.is_accepted or self.state == "fixed":
             return True
-        return {*self.example.accept_lines} <= {*seen.accept_lines} or self.is_accepted_by(accept)
+        shown = {*seen.accept_lines, *_rough_lines(seen), seen.rough_signature}
+        return {*self.example.accept_lines} <= shown or self.is_accepted_by(accept)
+
+
+def _rough_lines(seen: SeenCause) -> Sequence[str]:
+    """Return the lines that accept `seen` by its rough signature."""
+    if not seen.rough_signature:
+        return seen.accept_lines
+    signature = escaped(seen.rough_signature)
+    return [str(Entry(signature, parse_entry(line).faults)) for line in seen.accept_lines]
 
 
 class Memory(msgspec.Struct, frozen=True, kw_only=True):
@@ -137,17 +158,26 @@ def after_night(
     for entry in dict.fromkeys(entries):
         own = [one for one in observations if one.entry == entry]
         tonight = _EntryNight(night, own, commits.get(entry, ()))
-        known = [tonight.updated(cause) for cause in memory.of_entry(entry)]
+        earlier = memory.of_entry(entry)
+        known: dict[str, KnownCause] = {}
+        for cause in map(tonight.updated, earlier):
+            known.setdefault(cause.signature, cause)  # two rough ones may turn out to be one
         for observation in own:
             for seen in observation.seen:
-                if not any(cause.has_signature(seen.signature) for cause in known):
-                    known.append(tonight.updated(tonight.first_sighting(seen, observation)))
-        causes += known
+                if not any(_is_listed_as(seen, cause) for cause in known.values()):
+                    first = tonight.first_sighting(seen, observation, earlier)
+                    known[seen.signature] = tonight.updated(first)
+        causes += known.values()
         if own and own[-1].commit.id:
             commits[entry] = (tonight.good_commit, own[-1].commit.id)
     return Memory(
         nights=(*memory.nights, night), causes=tuple(causes), expects={**expects}, commits=commits
     )
+
+
+def _is_listed_as(seen: SeenCause, cause: KnownCause) -> bool:
+    """A cause that still shows without a place hides none that has one."""
+    return cause.stands_for(seen) and cause.signature != seen.rough_signature
 
 
 def needed_of_reproducer(cause: KnownCause) -> int:
@@ -180,9 +210,11 @@ class _EntryNight:
         today = {one.commit.id for one in observations}
         self.good_commit = next((one for one in reversed(commits) if one not in today), "")
 
-    def first_sighting(self, seen: SeenCause, observation: Observation) -> KnownCause:
-        """Return a cause that has no history yet."""
-        return KnownCause(
+    def first_sighting(
+        self, seen: SeenCause, observation: Observation, earlier: Sequence[KnownCause]
+    ) -> KnownCause:
+        """Return a cause that has no history, unless it was a part of an `earlier` one."""
+        cause = KnownCause(
             entry=observation.entry,
             state="accepted" if seen.is_accepted else "new",
             example=seen,
@@ -192,6 +224,11 @@ class _EntryNight:
             last_seen=self._moment(observation),
             program=observation.program,
         )
+        for whole in earlier:
+            if whole.once_included(seen, observation.program):
+                state: State = "fixed" if whole.state == "fixed" else "open"
+                return replace(cause, state=state, first_seen=whole.first_seen, fixed=whole.fixed)
+        return cause
 
     def updated(self, cause: KnownCause) -> KnownCause:
         """Return `cause` after this night."""
@@ -201,6 +238,7 @@ class _EntryNight:
             for seen in observation.seen
             if cause.is_shown_by(seen, self._accept)
         ]
+        sightings = [one for one in sightings if one[0].signature == cause.signature] or sightings
         sightings = [one for one in sightings if not one[0].is_accepted] or sightings
         # A rough signature becomes the first precise one. Any other is a cause of its own.
         sightings = [one for one in sightings if one[0].signature == sightings[0][0].signature]
@@ -220,12 +258,15 @@ class _EntryNight:
     ) -> KnownCause:
         state = self._state_when_seen(cause, sightings[0][0])
         lines = [line for seen, _ in sightings for line in seen.accept_lines]
+        is_renamed = sightings[0][0].rough_signature == cause.signature
+        if is_renamed:
+            cause = replace(cause, former_signature=cause.signature)
         if state in ("new", "back"):
             cause = replace(cause, search=Sample(), good_commit=self.good_commit)
-        elif cause.state != "fixed":
+        elif cause.state != "fixed" and not is_renamed:
             lines += cause.example.accept_lines
         stored = [(seen, observation) for seen, observation in sightings if seen.run]
-        if stored and self._needs_another_example(cause, state):
+        if stored and (is_renamed or self._needs_another_example(cause, state)):
             seen, observation = stored[0]
             cause = replace(
                 cause,
@@ -243,6 +284,7 @@ class _EntryNight:
                 cause.example,
                 signature=seen.signature,
                 is_rough=seen.is_rough,
+                rough_signature=seen.rough_signature,
                 accept_lines=_distinct(lines),
             ),
             last_seen=self._moment(last),
@@ -276,7 +318,7 @@ class _EntryNight:
         if not tries:
             return True
         first = tries[0]
-        has_missed = not any(cause.has_signature(seen.signature) for seen in first.seen)
+        has_missed = not any(map(cause.stands_for, first.seen))
         is_outdated = first.program.differs_from(cause.program) or cause.signature in first.problems
         return has_missed and is_outdated
 
@@ -321,7 +363,7 @@ def _counted(cause: KnownCause, observation: Observation, hits: int) -> KnownCau
         is_comparable = search.source in ("", own.source) and own.budget_s >= search.budget_s
         if hits or (search.hits and is_comparable):
             # An accepted cause with the same signature can hide this one in a run that passes.
-            hidden = sum(one.hits for one in observation.seen if cause.has_signature(one.signature))
+            hidden = sum(one.hits for one in observation.seen if cause.stands_for(one))
             own = replace(own, hits=hits, clean=max(0, own.clean - hidden))
             search = _added(search, own, has_changed=cause.has_changed)
     if not cause.has_changed:

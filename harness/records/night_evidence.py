@@ -69,6 +69,8 @@ class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
     """How many of the runs of `Observation.search` had it."""
     is_rough: bool = False
     """Whether its signature may lack its message, see `harness.records.old_nights`."""
+    rough_signature: str = ""
+    """What earlier releases called it, if that differs; see `harness.checkers.signature`."""
 
     @property
     def can_run(self) -> bool:

@@ -82,6 +82,7 @@ def seen_in_exploration(found: Exploration) -> tuple[SeenCause, ...]:
     return tuple(
         SeenCause(
             signature=cause.entry,
+            rough_signature=cause.entry_without_place,
             what=f"{cause.kind}: {cause.symptom}",
             run="/".join(Path(cause.image).parts[-3:]),
             is_accepted=cause.accepted,

@@ -90,7 +90,7 @@ def test_the_lines_of_one_crash_are_one_cause_even_without_an_exit(logs, failure
     for log in logs[failure]:
         trace = [
             Logged(at_ns=1, node="n1", incarnation=1, line=line, error=error)
-            for line, error in find_matches(io.BytesIO(log), len(log), patterns)
+            for line, error, _ in find_matches(io.BytesIO(log), len(log), patterns)
         ]
         run = Run(nodes=["n1"], history=[], trace=trace, options={}, final_state={})
 

@@ -123,4 +123,4 @@ def test_a_node_that_crashes_is_known_by_its_own_error(tmp_path: Path) -> None:
         store=tmp_path,
     )
 
-    assert result.causes == ["errors: no-unexpected-failure (KeyError: 'txn')"]
+    assert result.causes == ["errors: no-unexpected-failure (KeyError: 'txn', in <module>)"]

@@ -21,7 +21,7 @@ time_limit_s = 0.6
 """
 KILL = '[[faults]]\nf = "kill"\ntargets = ["n1"]\nwhen = { kind = "at", time_s = 0.4 }'
 LOST = "set: acknowledged-survives (lost)"
-INDEX = "errors: no-unexpected-failure (ValueError: index went back in process N)"
+INDEX = "errors: no-unexpected-failure (ValueError: index went back in process N, in <module>)"
 TORN = "errors: no-unexpected-failure (cannot start: torn record at byte N)"
 
 

@@ -95,12 +95,19 @@ def test_a_repair_that_discards_acknowledged_data_is_found(tally):
 
 
 @pytest.mark.long("variants")
-def test_a_search_whose_nodes_all_stay_down_is_unknown(tally):
-    """The repair does not help, so no data is read back."""
+def test_a_refusal_that_its_repair_does_not_cure_fails_the_search(tally):
+    """If that is accepted too, the search is unknown, since no data is read back."""
     known = tally.with_name("known.txt")
     known.write_text(TORN)
     tally.with_name("cut_log.py").write_text("")
 
+    found = reprise.search("set", seeds=1, jobs=1, accept=known, **episode(tally, TEAR)).data
+
+    uncured = TORN.replace("errors: no-unexpected-failure", "rejoin: repair-cures")
+    assert [one["entries"] for one in found["causes"]] == [[uncured]]
+    assert found["valid"] is False
+
+    known.write_text(f"{TORN}\n{uncured}")
     found = reprise.search("set", seeds=1, jobs=1, accept=known, **episode(tally, TEAR)).data
 
     assert found["valid"] == "unknown"

@@ -19,11 +19,13 @@ from harness.generator import SECOND_NS
 from harness.history.paired import NEVER, Paired, paired, shown
 from harness.history.promised import call_words, is_call, is_read
 from harness.history.values import frozen
+from harness.scenario import EVERYDAY_RULES, NEWEST_RULES
+from workloads.promise.asserts import name_of_assert
 from workloads.promise.calls import CallLog, Moment, call_of
 from workloads.promise.definition import Definition
 from workloads.promise.parts import Rule
 from workloads.promise.relapses import Relapses
-from workloads.promise.rules import Polling, PromiseMistake, Unmet, Wait, violation
+from workloads.promise.rules import Breach, Polling, PromiseMistake, Unmet, Wait, breach_of
 
 _MODEL: Final = "model"
 _NO_ASSERTS: Final = "Python skips the asserts of all rules; unset PYTHONOPTIMIZE and leave out -O"
@@ -35,15 +37,13 @@ class PromiseChecker:
     """Judges the rules and the model. Each has its tick, its fact and its signature."""
 
     def __init__(
-        self, definition: Definition, patience_ns: int = 0, *, must_last: bool = True
+        self, definition: Definition, patience_ns: int = 0, *, rules: int = NEWEST_RULES
     ) -> None:
-        """`patience_ns` is that of the run's `Polling`. With `must_last`, an eventual rule that has
-        held must go on holding.
-        """
-        self._must_last = must_last
+        """`patience_ns` is that of the run's `Polling`, and `rules` are those of its scenario."""
         self.definition = definition
         self.name = definition.name
         self._patience_ns = patience_ns
+        self._rules = rules
         ticks = {
             rule.name: self._tick(rule.name, _words(rule), "answer" if rule.action else "operation")
             for rule in definition.rules
@@ -63,11 +63,13 @@ class PromiseChecker:
         """See `Checker`; for each rule, a fact counts what it was evaluated on."""
         if sys.flags.optimize:
             return obstructed(self.name, {}, _NO_ASSERTS)
-        judge = _Judge(self.definition, run)
+        # To read the source while a simulation runs would change the replay of an older one.
+        names_asserts = self._rules >= EVERYDAY_RULES or not run.is_cut_off
+        judge = _Judge(self.definition, run, names_asserts=names_asserts)
         for rule in self.definition.rules:
             if not rule.is_eventual:
                 judge.always(rule)
-        judge.eventually(self._patience_ns, must_last=self._must_last)
+        judge.eventually(self._patience_ns, must_last=self._rules >= EVERYDAY_RULES)
         judge.discount_idle_rules()
         if self.definition.kind.model is not None:
             judge.model()
@@ -102,7 +104,7 @@ def _with_rule(words: str, rule: Rule) -> str:
 class _Judge:
     """Collects the violations of one run, and the reasons why it cannot pass."""
 
-    def __init__(self, definition: Definition, run: Run) -> None:
+    def __init__(self, definition: Definition, run: Run, *, names_asserts: bool) -> None:
         self._definition = definition
         self._run = run
         self._operations = [
@@ -115,6 +117,7 @@ class _Judge:
         self._final = [one for one in self._operations if one.called > end]
         self._evaluated: dict[Rule, Paired | None] = {}
         """With the last answer that each has judged."""
+        self._names_asserts = names_asserts
         self._undecided: list[str] = []
         self.counts: Counter[str] = Counter()
         self.evidence: list[dict[str, Any]] = []
@@ -127,14 +130,14 @@ class _Judge:
         return {f"{self._definition.name}_writes_acknowledged": count}
 
     def always(self, rule: Rule) -> None:
-        """Evaluate `rule` up to its first violation; later answers mostly repeat that."""
+        """Report the first violation of each assert of `rule`; later ones mostly repeat that."""
         try:
             if rule.action is not None:
                 self._each_answer(rule, rule.action.name)
             elif not self._run.is_cut_off:
                 self._count(rule, None, sum(one.ok for one in self._operations))
-                if words := violation(self._definition, rule, Moment(self._log), None):
-                    self._report(rule, words)
+                if breach := breach_of(self._definition, rule, Moment(self._log), None):
+                    self._report(rule, breach)
         except PromiseMistake as mistake:
             self.obstacles.append(str(mistake))
 
@@ -142,12 +145,16 @@ class _Judge:
         # A call that is still pending may yet get a result which the rule needs.
         pending = (one.called for one in self._operations if one.index == one.called)
         known_until = next(pending, NEVER) if self._run.is_cut_off else NEVER
+        reported: set[str] = set()
         for one in self._operations:
             if one.f == name and one.ok and one.returned < known_until:
                 self._count(rule, one)
-                if words := violation(self._definition, rule, self._moment(one), call_of(one)):
-                    self._report(rule, words, one)
-                    return
+                if breach := breach_of(self._definition, rule, self._moment(one), call_of(one)):
+                    if (statement := self._assert_of(breach)) not in reported:
+                        self._report(rule, breach, one)
+                    if not statement:
+                        return
+                    reported.add(statement)
 
     def eventually(self, patience_ns: int, *, must_last: bool) -> None:
         """Evaluate the eventual rules on the answers after the faults."""
@@ -172,7 +179,8 @@ class _Judge:
             self._conclude(one, each)
         if must_last and relapses.found and all_can_serve(self._run):
             for one, each in relapses.found.values():
-                self._report(each.rule, f"after the rule had held, {each.words}", one)
+                words = f"after the rule had held, {each.words}"
+                self._report(each.rule, Breach(words, each.error), one)
 
     def discount_idle_rules(self) -> None:
         """Give no tick to a rule that asks for calls of a kind that has never succeeded."""
@@ -182,7 +190,7 @@ class _Judge:
             log.asked.clear()
             moment, call = (self._moment(last), call_of(last)) if last else (Moment(log), None)
             with suppress(PromiseMistake):  # it is among the obstacles already
-                violation(self._definition, rule, moment, call)
+                breach_of(self._definition, rule, moment, call)
             if log.asked & missing:
                 self.counts[rule.name] = 0
 
@@ -193,7 +201,7 @@ class _Judge:
         if not all_can_serve(self._run):
             self._undecided.append(f"{whole}; but a node is down or has a broken disk")
         elif unmet.wait is Wait.OVERDUE:
-            self._report(unmet.rule, words, last)
+            self._report(unmet.rule, Breach(words, unmet.error), last)
         elif unmet.wait is Wait.STILL_CHANGING:
             self.obstacles.append(
                 f"{whole}; but the answers were still changing, so lower the --rate or raise "
@@ -244,8 +252,13 @@ class _Judge:
         if count:
             self._evaluated[rule] = answer
 
-    def _report(self, rule: Rule, words: str, *answers: Paired) -> None:
-        what = _with_rule(words, rule)
+    def _assert_of(self, breach: Breach) -> str:
+        return name_of_assert(breach.error) if self._names_asserts else ""
+
+    def _report(self, rule: Rule, breach: Breach, *answers: Paired) -> None:
+        what = _with_rule(breach.words, rule)
         fields = shown(*answers) if answers else {}
+        if statement := self._assert_of(breach):
+            fields["signed_message"] = statement
         invariant = _words(rule).replace(" ", "-")
         self.evidence.append(finding(self._definition.name, invariant, what, **fields))

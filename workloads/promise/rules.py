@@ -33,13 +33,28 @@ def mistake_of(what: str, error: Exception) -> PromiseMistake:
     return PromiseMistake(f"{what} cannot be checked: {mistake_in_file(error) or words_of(error)}")
 
 
+class Breach(NamedTuple):
+    """How a rule is broken, and the `error` that tells by which of its asserts."""
+
+    words: str
+    error: AssertionError
+
+
 def violation(definition: Definition, rule: Rule, moment: Moment, call: Call[Any] | None) -> str:
     """Return how `call` breaks `rule`, or ``""`` if it does not. Raises PromiseMistake."""
+    found = breach_of(definition, rule, moment, call)
+    return found.words if found else ""
+
+
+def breach_of(
+    definition: Definition, rule: Rule, moment: Moment, call: Call[Any] | None
+) -> Breach | None:
+    """Return the same as a `Breach`, or None."""
     given = [] if call is None else [call.result, *(call.args if rule.takes_args else ())]
     try:
         returned = rule.method(definition.at(moment), *map(copied, given))
     except AssertionError as error:
-        return " ".join(str(error).split()) or _failed_assert(error)
+        return Breach(" ".join(str(error).split()) or _failed_assert(error), error)
     except Exception as error:
         raise mistake_of(f"the rule {rule.name}", error) from error
     if returned is not None:
@@ -48,7 +63,7 @@ def violation(definition: Definition, rule: Rule, moment: Moment, call: Call[Any
             f"{code.co_filename}:{code.co_firstlineno}: the rule {rule.name} returned "
             f"{brief(returned)}; a rule must use assert, and return nothing"
         )
-    return ""
+    return None
 
 
 def _failed_assert(error: AssertionError) -> str:
@@ -78,6 +93,7 @@ class Unmet(NamedTuple):
 
     rule: Rule
     words: str
+    error: AssertionError
     wait: Wait
     waited_ns: int
 
@@ -116,9 +132,9 @@ class Polling:
         self._answers[asked] = answer
         waited_ns = time_ns - self._began_ns
         unmet = [
-            Unmet(rule, words, self._wait(rule, waited_ns, time_ns - self._changed_ns), waited_ns)
+            Unmet(rule, *found, self._wait(rule, waited_ns, time_ns - self._changed_ns), waited_ns)
             for rule in rules
-            if (words := violation(self._definition, rule, moment, call))
+            if (found := breach_of(self._definition, rule, moment, call))
         ]
         self._is_overdue |= any(one.wait is Wait.OVERDUE for one in unmet)
         return unmet

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import BinaryIO, NamedTuple
 
+from cluster.backtraces import Crash, crashes_by_row
 from cluster.masking.in_force import masked
 from cluster.systems.log_errors import LOG_ERRORS, UNCAUGHT
 from cluster.telling_line import announced_error
@@ -38,10 +39,11 @@ _PYTHON_THREAD = re.compile(
 
 
 class Match(NamedTuple):
-    """The fields of `cluster.trace.Logged`."""
+    """The fields of `cluster.trace.Logged`, and the crash if the line is part of a backtrace."""
 
     line: str
     error: str
+    crash: Crash | None = None
 
 
 def first_of_each_error(matches: Iterator[Match], limit: int) -> Iterator[Match]:
@@ -51,7 +53,7 @@ def first_of_each_error(matches: Iterator[Match], limit: int) -> Iterator[Match]
     seen: set[str] = set()
     for number, match in enumerate(islice(matches, _COMPARED_MAX)):
         # This only saves the time of comparing signatures, which the checker does.
-        error = _NUMBER.sub("", match.error or match.line)
+        error = _NUMBER.sub("", " ".join(match.crash or [match.error or match.line]))
         if number < limit or error not in seen:
             yield match
         seen.add(error)
@@ -77,11 +79,14 @@ def find_matches(log: BinaryIO, end: int, patterns: Sequence[str]) -> Iterator[M
             for word in asked:
                 chosen = [pattern for pattern, its_word in searches if its_word == word]
                 found |= _matches(lines, word.decode(), chosen)
+        crashes = crashes_by_row(plain.decode(errors="replace")) if found else {}
         for number in sorted(found):
             whole = masked(lines[number])[:_ERROR_MAX]
             following = masked("\n".join(lines[number + 1 : number + _FOLLOWING])).split("\n")
             error = announced_error([whole, *following]) or whole
-            yield Match(found[number], "" if error == found[number] else error)
+            if crash := crashes.get(number):
+                crash = Crash(masked(crash.error), masked(crash.place))
+            yield Match(found[number], "" if error == found[number] else error, crash)
 
 
 def skip_to(log: BinaryIO, end: int) -> None:

@@ -10,12 +10,13 @@ from typing import BinaryIO
 
 import msgspec
 
+from cluster.backtraces import Crash
 from cluster.ledger import legible
 from cluster.masking.in_force import masked
 from cluster.systems.compose.deployment import Container
 from cluster.systems.services import has_client
 from cluster.systems.system import Node, Service
-from cluster.trace import Asserted, Event, Logged, RoleChanged, Started
+from cluster.trace import Asserted, Backtrace, Event, Logged, RoleChanged, Started, Stopped
 from cluster.worlds.message_points import MessagePoint
 from cluster.worlds.system import assertions
 from cluster.worlds.system.hosts import SystemHost
@@ -217,7 +218,7 @@ class NodeSlot:
 
 def matches(
     slot: NodeSlot, patterns: Sequence[str], open_log: Callable[[], BinaryIO]
-) -> Iterator[Logged]:
+) -> Iterator[Logged | Backtrace]:
     """Yield the first lines of a node's log that match one of `patterns`, with
     their incarnation.
     """
@@ -227,17 +228,32 @@ def matches(
     with open_log() as log:
         for one, last in zip(slot.incarnations, ends, strict=True):
             for end, at_ns in one.log_parts(last):
-                for line, error in first_of_each_error(
+                for line, error, crash in first_of_each_error(
                     find_matches(log, end, patterns), MATCHES_MAX
                 ):
-                    yield Logged(
+                    logged = Logged(
                         at_ns=at_ns,
                         node=slot.node.name,
                         incarnation=one.number,
                         line=line,
                         error=error,
                     )
+                    if crash:
+                        yield backtrace_of(logged, crash)
+                    yield logged
                 skip_to(log, end)
+
+
+def backtrace_of(event: Logged | Stopped, crash: Crash) -> Backtrace:
+    """Return the event that comes before a line or an exit that belongs to `crash`."""
+    return Backtrace(
+        at_ns=event.at_ns,
+        node=event.node,
+        incarnation=event.incarnation,
+        error=crash.error,
+        place=crash.place,
+        is_fatal=isinstance(event, Stopped),
+    )
 
 
 def role_of(node: str, incarnation: int, role: str) -> RoleChanged:

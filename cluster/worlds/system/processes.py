@@ -24,17 +24,19 @@ from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost, Zeros
 from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.errors import UNKNOWN_EXIT, unknown_exit
 from cluster.worlds.linux.left_running import LEFT_RUNNING
-from cluster.worlds.log_tail import error_in, log_tail
+from cluster.worlds.log_tail import failure_in, log_tail
 from cluster.worlds.real_time.timeline import WallTimeline
 from cluster.worlds.system import readiness
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.effect_watch import EffectWatch
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
-from cluster.worlds.system.node import NodeSlot, started
+from cluster.worlds.system.node import NodeSlot, backtrace_of, started
 from cluster.worlds.system.programs import command_of, note_command
 
 _SIGNALLED = 128
 """A shell adds this to the number of the signal that has ended its program."""
+_BACKTRACES = {"RUST_BACKTRACE": "1", "RUST_LIB_BACKTRACE": "0"}
+"""Rust names the function of a panic only if asked. Errors that are handled need not pay for it."""
 RESTART_DELAY_S = 0.5
 """How long a node that ended by itself stays down."""
 STOP_S = 3.0
@@ -50,6 +52,7 @@ class NodeProcesses(WallTimeline):
 
     def __init__(self, system: System, nodes: Sequence[str], hosts: SystemHosts) -> None:
         super().__init__()
+        self.asks_for_backtraces = False
         self.nodes = tuple(nodes)
         self.system = system
         self._hosts = hosts
@@ -165,6 +168,8 @@ class NodeProcesses(WallTimeline):
             # output as a protocol, as Maelstrom's does; then a missing flush is the node's bug.
             if not service.launcher(slot.node) and slot.container is None:
                 environment.setdefault("PYTHONUNBUFFERED", "1")
+            if self.asks_for_backtraces and "RUST_BACKTRACE" not in environment:
+                environment = _BACKTRACES | environment
             if service.assertions and VARIABLE not in environment:
                 environment[VARIABLE] = slot.expect_assertions()
             incarnation = slot.begin()
@@ -239,16 +244,21 @@ class NodeProcesses(WallTimeline):
         if incarnation.number == 1 and (not slot.intent or self._closing):
             slot.went_to_background = LEFT_RUNNING in tail
         self._trace += slot.new_assertions(self.start_ns)
+        message, crash = (
+            (slot.crash_point(), None)
+            if slot.intent
+            else failure_in(slot.host.log, incarnation.log_start)
+        )
         ending = Stopped(
             at_ns=incarnation.ended_ns,
             node=slot.node.name,
             incarnation=incarnation.number,
             cause=cause,
             exit_code=exit_code,
-            message=slot.crash_point()
-            if slot.intent
-            else error_in(slot.host.log, incarnation.log_start),
+            message=message,
         )
+        if crash:
+            self._trace.append(backtrace_of(ending, crash))
         self._trace.append(ending)
         self._after_exit(slot, ending)
         if not slot.intent and not slot.stays_down and self._is_up and not self._closing:

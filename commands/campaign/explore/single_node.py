@@ -12,6 +12,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.backtraces import Crash
 from cluster.systems.system import Node, System
 from cluster.telling_line import is_error, without_particulars
 from cluster.worlds.disks.crash_images.image_files import write_image
@@ -22,11 +23,11 @@ from cluster.worlds.disks.recording.stacks import python_environment
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.host import IsolatedHost
 from cluster.worlds.log_excerpt import log_excerpt
-from cluster.worlds.log_tail import error_in, log_tail
+from cluster.worlds.log_tail import failure_in, log_tail
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
 from cluster.worlds.system.programs import command_of, find_program
-from commands.campaign.explore.symptom import Symptom, shortened
+from commands.campaign.explore.symptom import Symptom, message_for, shortened
 from harness.errors import UserMistake
 
 LARGE_BYTES = 9000
@@ -127,18 +128,21 @@ class SingleNode:
 
     def _refusal(self, what: str, problem: str) -> Symptom:
         """Return the symptom of a node that does not serve, where a client has this `problem`."""
-        line = self._telling_line()
+        line, crash = self._failure()
         # What a client sees of a node that exits depends on the moment.
         reasons = [problem, line] if self._host.is_running else [line or problem]
-        message = "; ".join(without_particulars(one, [self._node.name]) for one in reasons if one)
-        return self._symptom(f"{what}: {_with_log(problem, line)}", message)
+        reasons, nodes = [*filter(None, reasons)], [self._node.name]
+        rough = "; ".join(without_particulars(one, nodes) for one in reasons)
+        messages = (message_for(one, crash if one == line else None, nodes) for one in reasons)
+        return self._symptom(f"{what}: {_with_log(problem, line)}", "; ".join(messages), rough)
 
-    def _symptom(self, words: str, message: str) -> Symptom:
-        return Symptom(words, message, log=log_tail(self._host.log, self._log_start))
+    def _symptom(self, words: str, message: str, rough_message: str = "") -> Symptom:
+        log = log_tail(self._host.log, self._log_start)
+        return Symptom(words, message, log=log, rough_message=rough_message)
 
-    def _telling_line(self) -> str:
-        line = error_in(self._host.log, self._log_start)
-        return line if is_error(line) or not self._host.is_running else ""
+    def _failure(self) -> tuple[str, Crash | None]:
+        line, crash = failure_in(self._host.log, self._log_start)
+        return (line, crash) if is_error(line) or not self._host.is_running else ("", None)
 
     async def _work(self, tracebacks: Path) -> tuple[float, int]:
         """Do what is recorded; return how long the first start took, and when it was over."""
@@ -198,7 +202,7 @@ class SingleNode:
         limit_s = self._system.ready_timeout_s * (TRACED if tracebacks else 1)
         if problem := await self._until_ready(limit_s):
             name = self._system.name or type(self._system).__name__
-            problem = _with_log(problem, self._telling_line())
+            problem = _with_log(problem, self._failure()[0])
             raise start_failure(name, self._system.nodes, problem, log_excerpt(self._host.log))
         return time.monotonic() - began_s
 

@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 import msgspec
+
+from cluster.backtraces import Crash
+from cluster.telling_line import signed_message
+from harness.checkers.signature import with_place
 
 LINE_MAX = 300
 """Characters of a quoted line of a log."""
@@ -19,6 +25,14 @@ class Symptom(msgspec.Struct, frozen=True):
     """How long a check that did not end was waited for."""
     log: str = ""
     """The end of a node's log. A check's log is made again when its image is stored."""
+    rough_message: str = ""
+    """The message by the telling line alone, which entries of earlier releases have."""
+
+
+def message_for(line: str, crash: Crash | None, nodes: Collection[str] = ()) -> str:
+    """Return the message of a failure with this telling `line`, and the `crash` behind it."""
+    error, place = crash or (line, "")
+    return with_place(signed_message(error, nodes), place)
 
 
 def shortened(line: str) -> str:

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 from commands.campaign.run.places import prepared_image_ids
 from commands.campaign.search.run_record import COUNTED, TRIAL, RunRecord
 from commands.campaign.subjects.catalogue import subject_of
-from harness.checkers.invariant_names import named_cause
 from harness.checkers.run.crash_facts import struck_kinds
 from harness.code_version import environment
 from harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
@@ -32,7 +31,8 @@ def causes_in(record: RunRecord) -> list[SeenCause]:
         return []
     return [
         SeenCause(
-            signature=named_cause(one.cause),
+            signature=one.signature.words if one.signature else one.cause,
+            rough_signature=one.rough.words if one.rough else "",
             is_accepted=one.is_accepted,
             accept_lines=() if one.of_dependency else (one.entry,),
         )
@@ -97,6 +97,7 @@ class Observer:
         lines = tuple(dict.fromkeys([*kept.accept_lines, *seen.accept_lines]))
         if not kept.run and self.add_program(run):
             kept = seen_in(RunFolder(Path(run)), seen.signature)
+            kept = replace(kept, rough_signature=seen.rough_signature)
         kept = replace(kept, is_accepted=seen.is_accepted, accept_lines=lines)
         if self._seen.get(key) != kept:
             self._seen[key] = kept

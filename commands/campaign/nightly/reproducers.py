@@ -141,7 +141,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             record = self._run_once(run, Attempt(1, replace(repeatable, seed=seed)))
             is_hit = self._shows(record, cause)
             is_seen = is_seen or is_hit
-            may_hide = any(cause.has_signature(one.signature) for one in causes_in(record))
+            may_hide = any(map(cause.stands_for, causes_in(record)))
             # Random faults differ from seed to seed, and the run itself demands that they strike.
             has_struck = not repeatable.faults or has_struck_alike(record.facts, failed)
             clean = is_clean(record) and has_struck and not may_hide

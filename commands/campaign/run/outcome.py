@@ -10,7 +10,7 @@ import msgspec
 
 from cluster.entry_writes import WritesByIncarnation
 from cluster.ledger import LedgerPart
-from cluster.trace import Event
+from cluster.trace import Backtrace, Event
 from cluster.worlds.world import World
 from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used, keep_project
@@ -113,7 +113,7 @@ def judge_run(
             **about_the_run,
         ),
         history=journal.operations,
-        trace=trace,
+        trace=[one for one in trace if type(one) is not Backtrace],
         draws=draws,
     )
     return _with_accepted(finished)

@@ -34,6 +34,7 @@ def acceptance_of(system: System, scenario: Scenario) -> Acceptance:
         scenario.accept,
         weaknesses={"": system.known_weaknesses, **of_stores, **weaknesses},
         dependencies=frozenset(node for node in kinds if issubclass(kinds[node], Dependency)),
+        doubts_repairs=scenario.rules >= EVERYDAY_RULES,
     )
 
 
@@ -75,7 +76,7 @@ class RulesOfRun:
 
     def may_repair(self, ending: Stopped, trace: Sequence[Event]) -> bool:
         """See `ExitRules`."""
-        is_accepted = self._acceptance.accepts_exit(ending, self._nodes)
+        is_accepted = self._acceptance.accepts_exit(ending, self._nodes, trace)
         return is_accepted and ending.node not in broken_at(trace)
 
 

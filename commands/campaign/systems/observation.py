@@ -108,6 +108,7 @@ def observe(
         journal = Journal(file, time.monotonic_ns)
         try:
             world = make_world()
+            world.asks_for_backtraces = scenario.rules >= EVERYDAY_RULES
             world.run(main())
         except OutOfTime:
             is_cut_off = True

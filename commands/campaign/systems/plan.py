@@ -460,7 +460,8 @@ def _command_load(
     drawn = entry.swarm(tape.stream("plan"), {**scenario.options, **given})
     is_calm = scenario.nemesis == [NO_NEMESIS] and not scenario.faults
     workload = entry.make(drawn | given | {"is_calm": is_calm})
-    checkers = (*workload.checkers, *node_checkers(limits, may_exit=all_may_exit(system)))
+    of_nodes = node_checkers(limits, may_exit=all_may_exit(system), rules=scenario.rules)
+    checkers = (*workload.checkers, *of_nodes)
     workload = msgspec.structs.replace(workload, checkers=checkers)
     return _Load(workload=workload, threads=threads + 1, drawn=drawn, promises={}, aside=())
 

@@ -42,11 +42,11 @@ _CLEAN_STOP = "a clean stop"
 _PROCESS_KILL = "a kill of one process"
 _DAMAGE = "damaged files"
 _FAILING_DISK = "a failing disk"
-_REPAIR = "a repair"
+REPAIR = "a repair"
 FAULT_WORDS = (
     *_CRASHES.values(),
     *(words for words, _ in _LASTING.values()),
-    *(_CLEAN_STOP, _PROCESS_KILL, _DAMAGE, _FAILING_DISK, _REPAIR),
+    *(_CLEAN_STOP, _PROCESS_KILL, _DAMAGE, _FAILING_DISK, REPAIR),
 )
 """All kinds of fault that can be named with a finding."""
 
@@ -90,7 +90,7 @@ class FaultsBefore:
         losses = [one for one in self._events if isinstance(one, WorkLost)]
         if any(since_ns < one.at_ns <= until_ns for one in losses):
             kinds |= {_CRASHES["power"]}  # also if the node was down already
-            return kinds, kinds & {_CRASHES["power"], _DAMAGE, _REPAIR}
+            return kinds, kinds & {_CRASHES["power"], _DAMAGE, REPAIR}
         return kinds, kinds
 
     def _span_ns(self, found: Finding) -> tuple[int, int]:
@@ -285,7 +285,7 @@ def _struck(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[tuple[
         if isinstance(event, Stopped) and event.cause in _CRASHES and event.at_ns > since_ns:
             struck[_CRASHES[event.cause], event.node] = ""
         elif isinstance(event, Repaired) and event.at_ns > since_ns:
-            struck[_REPAIR, event.node] = ""
+            struck[REPAIR, event.node] = ""
         elif not isinstance(event, Fault) or event in failed:
             continue
         elif event.action == "clean-stop" and event.at_ns > since_ns:

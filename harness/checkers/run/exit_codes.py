@@ -10,11 +10,11 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from cluster.telling_line import without_particulars
 from cluster.trace import Event, Fault, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding, obstructed
 from harness.checkers.run.rejoin import broken_at
+from harness.checkers.signature import signed_fields
 from harness.checkers.traits import Tick, Traits
 from harness.history.faults import healing_position
 from harness.history.operation import NEMESIS, Operation
@@ -98,7 +98,7 @@ class ExitCodes:
             node=one.node,
             time_ns=one.time_ns,
             operations=[one.index],
-            message=without_particulars(one.error, run.nodes),
+            **signed_fields(one.error, None, run.nodes),
         )
 
 

@@ -8,13 +8,18 @@ which a node ends while another that it needs is away.
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from cluster.telling_line import follows_from, without_particulars
-from cluster.trace import Logged, Stopped
+from cluster.backtraces import Crash
+from cluster.telling_line import follows_from
+from cluster.trace import Backtrace, Event, Logged, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import capped, finding
-from harness.checkers.exits import excused_exits, message_of
+from harness.checkers.exits import ExitSigner, excused_exits
 from harness.checkers.run.rejoin import broken_at
+from harness.checkers.signature import error_and_place, signed_fields
 from harness.checkers.traits import Traits
+
+_Fields = dict[str, Any]
+_Process = tuple[str, int]
 
 
 class LoggedErrors:
@@ -25,33 +30,53 @@ class LoggedErrors:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``logged_errors``, ``logged_errors_expected``."""
-        lines = [event for event in run.trace if isinstance(event, Logged)]
-        unforced = [one for one in lines if one.node not in broken_at(run.trace, one.at_ns)]
+        lines = [*_with_crashes(run.trace)]
+        unforced = [
+            (one, signed_fields(one.error or one.line, crash, run.nodes))
+            for one, crash in lines
+            if one.node not in broken_at(run.trace, one.at_ns)
+        ]
         found = [*self._findings(unforced, run)] if unforced else []
         facts = {"logged_errors": len(found), "logged_errors_expected": len(lines) - len(found)}
         return Verdict(valid=not found, facts=facts, evidence=capped(found))
 
-    def _findings(self, lines: Sequence[Logged], run: Run) -> Iterator[dict[str, Any]]:
+    def _findings(self, lines: Sequence[tuple[Logged, _Fields]], run: Run) -> Iterator[_Fields]:
+        signer = ExitSigner(run.trace, run.nodes)
         last_words = {
-            (one.node, one.incarnation): message_of(one, run.nodes)
+            (one.node, one.incarnation): signer.fields(one)
             for one in run.trace
             if isinstance(one, Stopped) and one.cause == "error"
         }
         excused = excused_exits(run.trace)
-        dying: dict[tuple[str, int], str] = {}
-        previous: dict[tuple[str, int], str] = {}
-        for one in lines:
+        dying: dict[_Process, _Fields] = {}
+        previous: dict[_Process, _Fields] = {}
+        for one, own in lines:
             process, what = (one.node, one.incarnation), f"{one.node} logged: {one.line}"
-            message = without_particulars(one.error or one.line, run.nodes)
-            if process in previous and follows_from(message, previous[process]):
-                message = previous[process]
-            previous[process] = message
-            # From its fatal error on, all that a process logs is about that error. A logger and
-            # the runtime often both print it, with more or fewer words around it.
+            earlier = previous.get(process)
+            follows = earlier and follows_from(own["message"], earlier["message"])
+            signed = previous[process] = earlier if earlier and follows else own
+            # From its fatal error on, all that a process logs is about that error.
             fatal = last_words.get(process)
-            if fatal and (message in fatal or fatal in message):
+            if fatal and _tells_of(signed, fatal):
                 dying[process] = fatal
             if process in dying and process in excused:
                 continue
-            message = dying.get(process, message)
-            yield finding(self.name, "no-unexpected-failure", what, one, message=message)
+            signed = dying.get(process, signed)
+            yield finding(self.name, "no-unexpected-failure", what, one, **signed)
+
+
+def _with_crashes(trace: Sequence[Event]) -> Iterator[tuple[Logged, Crash | None]]:
+    waiting: dict[_Process, Crash] = {}
+    for one in trace:
+        if isinstance(one, Backtrace) and not one.is_fatal:
+            waiting[one.node, one.incarnation] = Crash(one.error, one.place)
+        elif isinstance(one, Logged):
+            yield one, waiting.pop((one.node, one.incarnation), None)
+
+
+def _tells_of(line: _Fields, fatal: _Fields) -> bool:
+    """A logger and the runtime often both print an error, with more or fewer words around it."""
+    (_, place), (_, fatal_place) = error_and_place(line), error_and_place(fatal)
+    if place and fatal_place and place != fatal_place:
+        return False
+    return line["message"] in fatal["message"] or fatal["message"] in line["message"]

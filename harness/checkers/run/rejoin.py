@@ -14,8 +14,9 @@ from cluster.trace import Event, Fault, Repaired, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.disk_faults import DISK_HEALED, is_disk_fault, is_file_damage
 from harness.checkers.evidence import capped, finding
-from harness.checkers.exits import exit_that_keeps_down, message_of
+from harness.checkers.exits import ExitSigner, exit_that_keeps_down
 from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.signature import error_and_place
 from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, Operation
 
@@ -23,6 +24,8 @@ CANNOT_START = "it fails at every start"
 """The reason for a node that the run stopped waiting for before the limit."""
 REPAIRS = "nodes_repaired"
 """The fact that counts the calls of the hook ``repair`` that succeeded."""
+REPAIR_CURES = "repair-cures"
+"""The rule that a refusal to start ends with its repair."""
 
 _SECOND_NS = 1_000_000_000
 _REFUSED = {
@@ -66,7 +69,9 @@ class Rejoin:
     name = "rejoin"
     traits = Traits(promise="recovery", judges_part=True, scope="the run")
 
-    def __init__(self, limit_ns: int) -> None:
+    def __init__(self, limit_ns: int, *, doubts_repairs: bool = True) -> None:
+        """Only if it `doubts_repairs` is a refusal that outlasts them a cause of its own."""
+        self._doubts_repairs = doubts_repairs
         self._limit_s = limit_ns / _SECOND_NS
 
     def check(self, run: Run) -> Verdict:
@@ -86,19 +91,41 @@ class Rejoin:
         if repairs := [*self._repairs(run)]:
             facts[REPAIRS] = sum(isinstance(one, Repaired) and not one.error for one in run.trace)
             evidence += capped(repairs)
+            if self._doubts_repairs and not is_downgraded:
+                evidence += self._uncured(done, run)
         return Verdict(valid=not evidence, facts=facts, evidence=evidence)
 
     def _repairs(self, run: Run) -> Iterator[dict[str, Any]]:
         """Yield a finding for each repair. Where programs may exit, no other tells of its cause."""
         repairs = [one for one in run.trace if isinstance(one, Repaired)]
         errors = {(one.node, one.incarnation): one.error for one in repairs}
+        signer = ExitSigner(run.trace, run.nodes)
         for one in run.trace:
             if isinstance(one, Stopped) and (one.node, one.incarnation) in errors:
                 what = f"{one.node} needed a repair: {one.message}"
                 if error := errors[one.node, one.incarnation]:
                     what = f"the repair of {one.node} failed: {error}"
-                message = message_of(one, run.nodes)
-                yield finding(self.name, "cluster-recovers", what, one, message=message)
+                yield finding(self.name, "cluster-recovers", what, one, **signer.fields(one))
+
+    def _uncured(self, done: Sequence[Operation], run: Run) -> Iterator[dict[str, Any]]:
+        """Yield a finding for each node that stays down for the refusal that was last repaired.
+
+        The accepted refusal is the one that the repair cures, so this one has another reason.
+        """
+        signer = ExitSigner(run.trace, run.nodes)
+        exits = {(one.node, one.incarnation): one for one in run.trace if isinstance(one, Stopped)}
+        last_repairs = {one.node: one for one in run.trace if isinstance(one, Repaired)}
+        for wait in [one for one in done if one.f == CATCH_UP][-1:]:
+            for node in _table(wait, "behind"):
+                repair = last_repairs.get(node)
+                ending = exit_that_keeps_down(run.trace, node, wait.time_ns)
+                if not (repair and ending) or repair.error or node in broken_at(run.trace):
+                    continue
+                before, now = signer.fields(exits[node, repair.incarnation]), signer.fields(ending)
+                is_same = error_and_place(before) == error_and_place(now)
+                if is_same and ending.incarnation > repair.incarnation:
+                    what = f"the repair did not help, and {node} stays down: {ending.message}"
+                    yield finding(self.name, REPAIR_CURES, what, ending, stays_down=True, **now)
 
     def _problems(
         self, done: Sequence[Operation], run: Run
@@ -110,6 +137,7 @@ class Rejoin:
         waits = [_table(one, "behind") for one in done if one.f == CATCH_UP]
         down_in_the_end = waits[-1] if waits else {}
         down: set[str] = set()
+        signer = ExitSigner(run.trace, run.nodes)
         for operation in done:
             crashed = _table(operation, "struck")
             for node, where in crashed.items():
@@ -124,8 +152,8 @@ class Rejoin:
                     limit = "" if reason == CANNOT_START else f" within {self._limit_s:.0f} s"
                     what = f"{node} does not serve again{limit} {after}: {reason}"
                     ending = exit_that_keeps_down(run.trace, node, operation.time_ns)
-                    message = message_of(ending, run.nodes) if ending else "a node is not ready"
-                    more = {"message": message, "stays_down": node in down_in_the_end}
+                    own = signer.fields(ending) if ending else {"message": "a node is not ready"}
+                    more = {**own, "stays_down": node in down_in_the_end}
                     yield operation, node, what, more
             down |= {*waiting}
 

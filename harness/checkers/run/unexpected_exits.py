@@ -15,7 +15,7 @@ from cluster.trace import Fault, HitPoint, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.disk_faults import DISK_HEALED, ROW_CORRUPT, is_disk_fault, is_file_damage
 from harness.checkers.evidence import LastCrash, capped, finding
-from harness.checkers.exits import excused_exits, message_of
+from harness.checkers.exits import ExitSigner, excused_exits, message_of
 from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Traits
 
@@ -47,7 +47,7 @@ class UnexpectedExits:
         """
         corrupt: dict[str, bool] = {}
         """Node -> whether a row of its store was corrupted on purpose, and not repaired yet."""
-        crashes = LastCrash()
+        crashes, signer = LastCrash(), ExitSigner(rare_events(run.trace), run.nodes)
         excused = excused_exits(rare_events(run.trace))
         facts: dict[str, Any] = {"errors_forced": 0, "errors_unforced": 0}
         evidence: list[dict[str, Any]] = []
@@ -73,10 +73,10 @@ class UnexpectedExits:
                     facts["errors_unforced"] += 1
                     what = (
                         f"{node} ended with exit code "
-                        f"{event.exit_code}{crashes.words(node, event)}: {event.message}"
+                        f"{event.exit_code}{crashes.words(node, event)}: {signer.words(event)}"
                     )
                     found = finding(self.name, "no-unexpected-failure", what, event)
-                    found.update(crash_point=crashes.of(node), message=message_of(event, run.nodes))
+                    found.update(crash_point=crashes.of(node), **signer.fields(event))
                     evidence.append(found)
                 was_broken[node] = broken.get(node, False)
             crashes.observe(event)

@@ -48,7 +48,7 @@ def logged(text):
     matches = find_matches(io.BytesIO(text.encode()), len(text), System.log_errors)
     return [
         Logged(at_ns=15, node="n1", incarnation=1, line=line, error=error)
-        for line, error in first_of_each_error(matches, 20)
+        for line, error, _ in first_of_each_error(matches, 20)
     ]
 
 

@@ -11,6 +11,7 @@ from commands.campaign.search.run_record import RunRecord
 from commands.campaign.search.verdict import Demands, judge_search, summed_facts
 from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Run, Verdict
+from harness.checkers.composition import compose_checkers
 from harness.checkers.entries import Entry, escaped, is_covered, mistake_in, parse_entry
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.run.rejoin import Rejoin
@@ -104,6 +105,28 @@ def test_the_entry_of_an_accepted_loss_is_one_that_the_file_covers():
     assert [one.entry for one in judged(run, []).sightings] == [AFTER_POWER]
     assert sighting.is_accepted
     assert is_covered(sighting.entry, after_kill)
+
+
+@pytest.mark.parametrize("entry", [LOST, AFTER_POWER])
+def test_a_loss_after_a_repair_needs_an_entry_that_says_so(entry):
+    """The run names that entry."""
+    run = losing(("power", 1), trace=[Repaired(at_ns=4, node="n1", incarnation=2)])
+
+    [sighting] = judged(run, [entry]).sightings
+
+    assert (sighting.is_accepted, sighting.entry) == (False, f"{AFTER_POWER}, a repair")
+    assert judged(run, [sighting.entry]).valid is True
+
+
+@pytest.mark.parametrize("field", ["is_accepted", "is_consequence"])
+def test_a_field_of_a_user_excuses_nothing(field):
+    """It is kept under another name."""
+    own = compose_checkers([Says(valid=False, evidence=[{"what": "paid twice", field: True}])])
+
+    result = judged(losing(("power", 1)), [AFTER_POWER], *own)
+
+    assert result.valid is False
+    assert result.evidence[0][f"given_{field}"] is True
 
 
 def test_accepted_data_does_not_lead_before_another_cause():

@@ -146,7 +146,20 @@ def test_results_hold_everything() -> None:
     made = results(judged, workload="register", world="sim", seed=7, fingerprint="ab")
 
     assert made == {
-        "sightings": [{"cause": "b: violation (b)", "checker": "b", "entry": "b: violation (b)"}],
+        "sightings": [
+            {
+                "cause": "b: violation (b)",
+                "checker": "b",
+                "entry": "b: violation (b)",
+                "signature": {
+                    "checker": "b",
+                    "anomaly": "violation",
+                    "code_point": "",
+                    "message": "b",
+                    "place": "",
+                },
+            }
+        ],
         "is_read_back": True,
         "valid": False,
         "workload": "register",

@@ -11,7 +11,7 @@ from commands.campaign.search.run_record import RunRecord
 from commands.campaign.search.verdict import Demands, judge_search
 from commands.campaign.systems.joint_scenarios import with_renamed
 from commands.campaign.systems.supported_workloads import supported_workloads
-from harness.checkers.signature import cause_in
+from harness.checkers.signature import cause_in, rough_cause_in
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from harness.verdict import results
@@ -63,7 +63,7 @@ def findings(judgement):
 
 def causes(judgement):
     failed = [one for one in judgement.verdicts.values() if one.valid is False]
-    return {cause_in(found).words for one in failed for found in one.evidence}
+    return {rough_cause_in(found).words for one in failed for found in one.evidence}
 
 
 @pytest.mark.parametrize("layout", ["single", "peers", "replicas", "followers"])
@@ -73,6 +73,26 @@ def test_a_correct_store_gets_a_tick_for_each_rule(run, layout):
 
     assert judgement.valid is True, findings(judgement)
     assert dict(guarantees([results(judgement)]))["notes: is found"].endswith(" answers")
+
+
+@pytest.mark.parametrize("moved", ["", "\n\n"])
+def test_each_assert_of_a_rule_is_a_cause(run, moved):
+    """One that fails early hides none that fails later, even with an equal condition."""
+    rule = """
+    @always(count)
+    def is_small(self, count):
+        wrong = count < 20
+        assert not wrong, f"only {count}"
+        wrong = count >= 20
+        assert not wrong
+        assert count >= 0
+"""
+    judgement = run(moved + COUNTER + rule)
+
+    assert [cause_in(one).words for one in findings(judgement)] == [
+        "notes: is-small (assert not wrong)",
+        "notes: is-small (assert not wrong [2])",
+    ]
 
 
 class LosesOneKey(Store):

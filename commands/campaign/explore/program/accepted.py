@@ -31,6 +31,10 @@ class Accepted:
         """Whether an entry accepts any message."""
         return any(_BEFORE_MESSAGE not in entry for entry in self._content.entries)
 
+    def lacks_places(self, causes: Sequence[CrashCause]) -> bool:
+        """Return whether an entry accepts the error of one of `causes` from any function."""
+        return any(cause.entry_without_place in self._content.entries for cause in causes)
+
     def mark(self, causes: Sequence[CrashCause], *, complete: bool) -> list[str]:
         """Mark the `causes` that are accepted, and return the entries that none of them has.
 
@@ -63,7 +67,11 @@ def complete_entries(causes: Sequence[CrashCause]) -> None:
     """Give each entry its message, and a number if another reads the same."""
     precise = _numbering((cause.entry, cause.lines, cause.message) for cause in causes)
     rough = _numbering((*one, "") for cause in causes for one in cause.rough_entries.items())
+    placeless = _numbering((cause.entry, cause.lines, cause.rough_message) for cause in causes)
     for cause in causes:
+        if cause.rough_message not in ("", cause.message):
+            crash = placeless(cause.entry, cause.lines, cause.rough_message)
+            cause.entry_without_place = f"{crash}{_BEFORE_MESSAGE}{_writable(cause.rough_message)}"
         crash = precise(cause.entry, cause.lines, cause.message)
         cause.entry = f"{crash}{_BEFORE_MESSAGE}{_writable(cause.message)}"
         cause.rough_entries = {
@@ -101,7 +109,7 @@ def _numbering(
 def _covers(entry: str, cause: CrashCause) -> bool:
     kind, _, crash = entry.partition(": ")
     rough = crash if kind in KINDS_OF_A_CRASH else entry
-    return entry == cause.entry or rough in cause.rough_entries
+    return entry in (cause.entry, cause.entry_without_place) or rough in cause.rough_entries
 
 
 def _line_numbers(lines: Sequence[str]) -> tuple[int, ...]:

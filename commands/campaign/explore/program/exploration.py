@@ -447,6 +447,11 @@ class Explorer:
                     f"{request.accepted.file} has entries without a message, which accept any "
                     "failure at their place; add --accept-all once to make them precise"
                 )
+            elif request.accepted.lacks_places(result.causes):
+                result.remarks.append(
+                    f"{request.accepted.file} has entries that accept their error from any "
+                    "function; add --accept-all once to make them precise"
+                )
         result.causes = sorted(
             self._causes, key=lambda one: (one.accepted, one.before_first_output)
         )

@@ -95,7 +95,7 @@ def fails_alike(folder: Path, cause: CrashCause, ending: Ending) -> bool:
     if not (symptom := ending.symptom):
         return False
     if cause.message:
-        return symptom.message == cause.message
+        return cause.message in (symptom.message, symptom.rough_message)
     # To match a cause without a message, a replay needs the rule of `old_crash_causes`.
     if symptom.hang_s or cause.hang_s:
         return bool(symptom.hang_s and cause.hang_s)

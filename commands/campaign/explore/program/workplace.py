@@ -21,6 +21,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.backtraces import crash_behind
 from cluster.ledger import legible
 from cluster.telling_line import telling_line, without_particulars
 from cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
@@ -37,7 +38,7 @@ from cluster.worlds.linux import abi, linux_calls
 from cluster.worlds.linux.orphans import adopt_orphans, kill_children
 from cluster.worlds.platforms import why_no_ptrace
 from commands.campaign.explore.program.steps import Commands, Forks, Step, become
-from commands.campaign.explore.symptom import Symptom, shortened
+from commands.campaign.explore.symptom import Symptom, message_for, shortened
 from harness.errors import UserMistake
 
 _PLAIN_PATH = re.compile(r"[\w./-]+", re.ASCII)
@@ -67,11 +68,15 @@ class Ending(msgspec.Struct, frozen=True):
         if self.code < 0:
             how = f"ended by signal {-self.code} ({signal.strsignal(-self.code) or 'unknown'})"
         line = telling_line(self.log)
-        if not (message := without_particulars(line)):
+        if not (rough := without_particulars(line)):
             return Symptom(how, how)
         words = shortened(line) if self.code > 0 else f"{how}: {shortened(line)}"
+        crash = crash_behind(line, self.log)
+        if crash and crash.error.startswith("AssertionError"):
+            crash = crash._replace(place="")  # that is the verdict of the check, and no crash
         # Some checks tell their failures apart by exit codes alone.
-        return Symptom(words, message if self.code == 1 else f"{how}: {message}")
+        lead = "" if self.code == 1 else f"{how}: "
+        return Symptom(words, lead + message_for(line, crash), rough_message=lead + rough)
 
     @property
     def lacks_a_call(self) -> bool:

@@ -1,0 +1,201 @@
+"""A crash is known by its error and its place, and what earlier releases wrote still matches."""
+
+import io
+import json
+import traceback
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.backtraces import Crash, crash_behind
+from cluster.systems.system import System
+from cluster.telling_line import signed_message, telling_line
+from cluster.trace import Logged, Repaired, Stopped
+from cluster.worlds.system.log_search import find_matches
+from cluster.worlds.system.node import backtrace_of
+from commands.campaign.explore.program.accepted import Accepted, complete_entries
+from commands.campaign.explore.program.workplace import Ending
+from harness.checkers.acceptance import Acceptance
+from harness.checkers.checker import Run
+from harness.checkers.run.logged_errors import LoggedErrors
+from harness.checkers.run.rejoin import Rejoin
+from harness.checkers.run.unexpected_exits import UnexpectedExits
+from harness.history.operation import NEMESIS, Operation
+from harness.records.crash_causes import REORDERED, CrashCause
+from harness.records.failure_cause import findings_of, main_cause, signatures_of
+from harness.records.night_causes import Memory, after_night
+from harness.records.night_evidence import Observation, Program, SeenCause
+from harness.verdict import judge, results
+
+ROUGH = "errors: no-unexpected-failure (panic: no row)"
+IN_PAY, IN_SHIP = (f"{ROUGH[:-1]}, in main.{name})" for name in ("pay", "ship"))
+
+
+def exit_in(place, incarnation=1):
+    at = {"at_ns": incarnation, "node": "n1", "incarnation": incarnation}
+    ending = Stopped(**at, cause="error", exit_code=2, message="panic: no row")
+    return [backtrace_of(ending, Crash(ending.message, f"main.{place}")), ending]
+
+
+def judged(trace, entries=(), down=()):
+    wait = Operation(process=NEMESIS, type="info", f="catch-up", time_ns=99)
+    history = [wait, replace(wait, value={"behind": dict.fromkeys(down, "it is down")})]
+    run = Run(nodes=("n1",), history=history, trace=trace, options={}, final_state={})
+    checkers = [UnexpectedExits(), LoggedErrors(), Rejoin(1)]
+    return results(
+        judge(checkers, run, stimuli={}, harness_facts={}, acceptance=Acceptance(entries))
+    )
+
+
+def test_an_entry_accepts_its_error_only_at_its_place():
+    """One without a place accepts both, and is named so that it can be replaced."""
+    trace = [*exit_in("pay"), *exit_in("ship", 2)]
+
+    assert signatures_of(judged(trace, [IN_PAY])) == [IN_SHIP]
+    assert [
+        (one.is_accepted, one.entry, one.rough_entry) for one in judged(trace, [ROUGH]).sightings
+    ] == [
+        (True, IN_PAY, ROUGH),
+        (True, IN_SHIP, ROUGH),
+    ]
+
+
+def test_a_replay_finds_the_cause_of_a_run_without_places():
+    """A cause with a place is found only there."""
+    now = judged(exit_in("pay"))
+
+    assert findings_of(main_cause(judged(exit_in("pay")[1:])), now)
+    assert not findings_of(main_cause(judged(exit_in("ship"))), now)
+
+
+def test_a_panic_that_was_survived_does_not_hide_behind_the_fatal_one():
+    """The line of the fatal one is no further cause."""
+    panic = b"panic: no row\n\ngoroutine 1 [running]:\nmain.%s()\n\t/shop.go:7\n"
+    log, trace = panic % b"ship" + panic % b"pay", exit_in("pay")
+    for line, error, crash in find_matches(io.BytesIO(log), len(log), System.log_errors):
+        logged = Logged(at_ns=1, node="n1", incarnation=1, line=line, error=error)
+        trace += [backtrace_of(logged, crash), logged]
+
+    assert signatures_of(judged(trace)) == [IN_PAY, IN_SHIP.replace("errors", "log")]
+
+
+def test_a_refusal_that_its_repair_does_not_cure_needs_an_entry_of_its_own():
+    """One that is cured needs none, even if that takes two tries."""
+    trace = [*exit_in("pay"), Repaired(at_ns=1, node="n1", incarnation=1), *exit_in("pay", 2)]
+    uncured = "rejoin: repair-cures (panic: no row, in main.pay)"
+
+    assert signatures_of(judged(trace, [IN_PAY], down=["n1"])) == [uncured]
+    assert judged(trace, [IN_PAY, uncured], down=["n1"]).valid == "unknown"
+    assert all(one.is_accepted for one in judged(trace, [IN_PAY]).sightings)
+
+
+def read_index():
+    json.loads("")
+
+
+def passes_on():
+    try:
+        read_index()
+    except ValueError:
+        raise RuntimeError("no store")  # noqa: B904 - as users write it
+
+
+def fails_in_its_handler():
+    try:
+        read_index()
+    except ValueError:
+        [].pop()
+
+
+def groups():
+    try:
+        read_index()
+    except ValueError as error:
+        raise ExceptionGroup("errors in tasks", [error]) from None
+
+
+def log_of(program):
+    with pytest.raises((RuntimeError, IndexError, ExceptionGroup)) as caught:
+        program()
+    return "".join(traceback.format_exception(caught.value))
+
+
+@pytest.mark.parametrize(
+    ("program", "place"),
+    [
+        (passes_on, "read_index"),
+        (groups, "read_index"),
+        (fails_in_its_handler, "fails_in_its_handler"),
+    ],
+)
+def test_the_root_is_the_error_that_was_passed_on(program, place):
+    """An accident in a handler is a bug of its own."""
+    log = log_of(program)
+
+    assert crash_behind(telling_line(log), log).place == place
+
+
+@pytest.mark.parametrize("token", ["BvZZzQ_x7kPq-yHNbdgw", "qzkxvbnwjhgt", "aGVs+G8/d29ybGQxMg=="])
+def test_a_random_token_is_left_out(token):
+    """The word before it stays."""
+    assert signed_message(f"no order_{token} here") == "no order_N here"
+
+
+@pytest.mark.parametrize("name", ["acquireLock", "EADDRINUSE", "pg_xact", "getUserById", "XMLHttp"])
+def test_a_name_is_no_token(name):
+    """Two names must stay two causes."""
+    assert signed_message(f"no {name} here") == f"no {name} here"
+
+
+def test_explore_tells_roots_apart_and_renews_an_older_entry(tmp_path):
+    """Until then that entry accepts what it did."""
+    symptom = Ending(1, log_of(passes_on), 1.0).symptom
+    cause = CrashCause(kind=REORDERED, symptom="", story=[], advice="", entry="reordered: log")
+    cause.message, cause.rough_message = symptom.message, symptom.rough_message
+    complete_entries([cause])
+    file = tmp_path / "known.txt"
+    file.write_text("reordered: log; message: RuntimeError: no store\n")
+
+    assert Accepted(file, renewed=False).mark([cause], complete=True) == []
+    assert cause.accepted
+    Accepted(file, renewed=True).mark([cause], complete=True)
+    assert file.read_text() == f"{cause.entry}\n"
+    assert cause.entry.endswith(", in read_index")
+
+
+def states_after(*nights, accept=()):
+    """Each night is the version of the program, and the signatures that it has shown."""
+    memory = Memory()
+    for number, (version, *signatures) in enumerate(nights):
+        seen = tuple(
+            SeenCause(
+                signature=one,
+                rough_signature="" if one == ROUGH else ROUGH,
+                world="sim",
+                accept_lines=(one,),
+                is_accepted=bool(accept),
+            )
+            for one in signatures
+        )
+        tonight = Observation(
+            entry="shop", program=Program({"shop": version}), seen=seen, accept=accept
+        )
+        memory = after_night(memory, str(number), {"shop": "valid"}, [tonight])
+    return {one.signature: one.state for one in memory.causes}
+
+
+def test_an_upgrade_makes_no_known_cause_new():
+    """A further place is new only once the program has changed."""
+    both_open = {IN_PAY: "open", IN_SHIP: "open"}
+
+    assert states_after(("1", ROUGH), ("1", IN_PAY, IN_SHIP)) == both_open
+    assert states_after(("1", ROUGH), ("1", IN_PAY), ("1", IN_SHIP)) == both_open
+    assert states_after(("1", ROUGH), ("1", IN_PAY), ("2", IN_PAY, IN_SHIP))[IN_SHIP] == "new"
+
+
+@pytest.mark.parametrize("entry", [ROUGH, IN_PAY])
+def test_an_accepted_cause_stays_accepted_after_an_upgrade(entry):
+    """That holds with the old line and with the new, also in a night that misses it."""
+    assert states_after(("1", ROUGH), ("1", IN_PAY), ("1",), accept=(entry,)) == {
+        IN_PAY: "accepted"
+    }
