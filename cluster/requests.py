@@ -22,6 +22,11 @@ FAILED_ASSERT = "failed assert"
 """The code of a `Reply` if an ``assert`` in the user's client has failed."""
 MISMATCH = "another value was found"
 """The message of a compare-and-set that has compared. Unlike other failures, that is an answer."""
+LOCK_IS_HELD = "the lock is held"
+TOKEN_REFUSED = "the token was refused"  # noqa: S105 - no secret
+"""The failures that are answers of a lock."""
+EXPECTED_REFUSAL = "refused as expected"
+"""The code of a failure that is an answer to an operation of a promise, such as "sold out"."""
 
 
 class Request(msgspec.Struct, frozen=True, array_like=True):

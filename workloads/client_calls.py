@@ -1,9 +1,9 @@
 """The calls of a system's client that make up each operation; every function is a `Carry`."""
 
 from contextlib import closing, suppress
-from typing import Any, Final
+from typing import Any
 
-from cluster.requests import MISMATCH
+from cluster.requests import LOCK_IS_HELD, MISMATCH, TOKEN_REFUSED
 from harness.checkers.objects.bank import balances_of
 from harness.checkers.run.read_back import ALL_NODES_DID, READS_WORKED
 from harness.history.operation import (
@@ -17,9 +17,6 @@ from harness.history.operation import (
 from harness.runner.client import WrongAnswer
 from workloads.old_tokens import KEEP
 from workloads.system_client import Carry, NodeCaller, Unsuccessful
-
-LOCK_IS_HELD: Final = "the lock is held"
-TOKEN_REFUSED: Final = "the token was refused"  # noqa: S105 - no secret
 
 
 async def carry_register(caller: NodeCaller, operation: Operation) -> Any:

@@ -3,9 +3,7 @@
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from cluster.requests import MISMATCH
 from harness.checkers.run.kinds import Kind
-from workloads.client_calls import LOCK_IS_HELD, TOKEN_REFUSED
 from workloads.jobs import AtLeastOnce
 from workloads.promise.definition import Definition
 from workloads.promise.parts import Earlier
@@ -23,10 +21,10 @@ def kinds_of_shipped(
             return [Kind("enqueue"), Kind("dequeue")]
         case "lock":
             names = ["release", "write"] if "fenced_write" in methods else ["release"]
-            with_token = [Kind(f, refusal=TOKEN_REFUSED, is_tried_again=True) for f in names]
-            return [Kind("acquire", refusal=LOCK_IS_HELD), *with_token]
+            with_token = [Kind(f, is_tried_again=True) for f in names]
+            return [Kind("acquire"), *with_token]
     percent = {f: options.get(f"{f}_percent", 0) for f in ("cas", "compact", "delete")}
-    further = [Kind(f, refusal=MISMATCH, is_tried_again=True) for f in percent if percent[f]]
+    further = [Kind(f, is_tried_again=True) for f in percent if percent[f]]
     if options.get("read_percent", 0) + sum(percent.values()) >= 100:
         return [read, *further]
     write = {"bank": "transfer", "counter": "add", "set": "add"}.get(workload, "write")

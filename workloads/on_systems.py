@@ -412,8 +412,10 @@ def _as_promise(
     workload: Workload, definition: Definition, clients: Clients, threads: range, limits: ReadLimits
 ) -> Workload:
     """Return `workload` with the load, the ending and the checkers of a `reprise.Promise`."""
-    load, kinds = Load(definition, clients.signals), kinds_of_promise(definition)
+    kinds = kinds_of_promise(definition)
     is_thorough = clients.rules >= EVERYDAY_RULES
+    is_users = any(kind.is_users for kind in kinds)
+    load = Load(definition, clients.signals, learns_refusals=is_thorough and is_users)
     is_eventual = any(rule.is_eventual for rule in definition.rules)
     if clients.signals and is_eventual and is_thorough:
         clients.signals.backlogs.append(load.backlog)

@@ -84,10 +84,12 @@ class HttpClient:
         params: Mapping[str, Any] | None = None,
         headers: Mapping[str, str] | None = None,
         answers: Mapping[int, Any] | None = None,
+        lines: bool = False,
     ) -> Any:
         """Send a request, and return the reply's JSON; None if it is empty, else its text.
 
         `answers` has results for statuses that are no errors here, such as ``{404: None}``.
+        With `lines`, the body is JSON Lines whatever its content type, so one row is a list too.
         """
         life = self._life_of_node() if self._life_of_node else None
         try:
@@ -97,16 +99,17 @@ class HttpClient:
         if answers and reply.status_code in answers:
             return answers[reply.status_code]
         if reply.is_success:
-            return _decoded(reply) if self._has_earlier_replies else self._result_of(reply, life)
+            if self._has_earlier_replies and not lines:
+                return _decoded(reply)
+            return self._result_of(reply, life, _rows(reply) if lines else _json_lines(reply))
         words = f"{method} {path}: {reply.status_code} {reply.text[:_BODY_SHOWN]}"
         if reply.status_code not in self.refusals:
             raise UnknownOutcome(words)
         is_missing = reply.status_code in self.missing and not self._has_earlier_replies
         raise Missing(words) if is_missing else Fail(words)
 
-    def _result_of(self, reply: httpx.Response, life: object) -> Any:
+    def _result_of(self, reply: httpx.Response, life: object, lines: list[Any] | None) -> Any:
         """Return the body of a success whose request began in this `life` of the node."""
-        lines = _json_lines(reply)
         result = _decoded(reply) if lines is None else lines
         if self._life_of_node and not _has_length(reply) and reply.status_code != 204:
             if lines is not None or type(result) in (int, float):  # a part looks like the whole
@@ -125,10 +128,25 @@ def _has_length(reply: httpx.Response) -> bool:
     return "content-length" in reply.headers or "transfer-encoding" in reply.headers
 
 
+def _lines(reply: httpx.Response) -> list[bytes]:
+    return [one for one in reply.content.replace(b"\x1e", b"").splitlines() if one.strip()]
+
+
+def _rows(reply: httpx.Response) -> list[Any]:
+    """Return the documents of a body that must be JSON Lines."""
+    if _has_length(reply):
+        with decoding(reply.content):
+            return [*map(loads, _lines(reply))]
+    try:
+        return [*map(loads, _lines(reply))]
+    except ValueError as error:
+        raise UnknownOutcome("the reply has no length, and one of its lines is no JSON") from error
+
+
 def _json_lines(reply: httpx.Response) -> list[Any] | None:
     """Return the documents of a body in JSON Lines, which some servers call JSON; else None."""
     content_type = reply.headers.get("content-type", "").lower()
-    lines = [one for one in reply.content.replace(b"\x1e", b"").splitlines() if one.strip()]
+    lines = _lines(reply)
     if _OF_LINES.search(content_type) or ("json" in content_type and len(lines) > 1):
         with suppress(ValueError):
             return [*map(loads, lines)]

@@ -12,15 +12,20 @@ from msgspec.structs import replace
 
 from cluster.worlds.run_signals import signals_of
 from cluster.worlds.world import World
+from harness.checkers.run.kinds import is_answer
 from harness.checkers.run.rejoin import broken_at
+from harness.generator import SECOND_NS
 from harness.history.joint import plain_name, workload_of
-from harness.history.operation import NEMESIS, Operation
+from harness.history.operation import NEMESIS, SPARE_DELETE, Operation
 from harness.history.promised import ARGS, RESULT, is_call, is_read
 from nemesis.episodes.waits import wait_until
 
 _WRITES: Final = ("write", "add", "enqueue", "transfer")
 _READS: Final = ("read", "txn", "dequeue")
 """A correct system may refuse all other operations again and again."""
+_LEFT_TO_THE_ENDING: Final = ("cas", "delete", SPARE_DELETE, "compact", "acquire", "release")
+_RARE_KIND_NS: Final = SECOND_NS // 2
+"""How long an episode waits for a client to try one of these. It cannot ask for them."""
 
 
 class Refused(NamedTuple):
@@ -47,6 +52,14 @@ def _counts_as(event: Operation) -> str:
     return "" if event.type == "fail" else "add"
 
 
+def _kind_of(event: Operation) -> str:
+    """Return the name of an operation that only the ending can judge; else ``""``."""
+    if is_call(event.value):
+        return plain_name(event.f)  # workloads that run together share no method
+    is_left = plain_name(event.f) in _LEFT_TO_THE_ENDING or event.f == "lock/write"
+    return event.f if is_left else ""
+
+
 class Refusals:
     """Follows the operations that began since `count_from`."""
 
@@ -61,7 +74,9 @@ class Refusals:
         self._writing: set[str] = set()
         self._calls_worked: set[str] = set()
         self._calls_since: dict[str, bool] = {}
-        """The kinds of calls of promises that have ended, and whether any has succeeded."""
+        """The kinds of calls that have ended, and whether any has got an answer."""
+        self._calls_begun: set[str] = set()
+        self._calls_of_promises: set[str] = set()
         self._jobs: set[int] = set()
         self._first_effects: int | None = None
 
@@ -70,18 +85,23 @@ class Refusals:
         self._since_ns = time_ns
         self._granted, self._last_failure, self._writing = set(), {}, set()
         self._calls_since.clear()
+        self._calls_begun.clear()
         self._jobs.clear()
         self._first_effects = None
 
     def see(self, event: Operation) -> None:
         """Note an event of the history."""
         f = _counts_as(event)
-        if event.process == NEMESIS or workload_of(event.f) == "lock":
+        if event.process == NEMESIS:
             return
+        if kind := _kind_of(event):
+            self._see_call(kind, event)
         if event.type == "invoke":
             self._invoked_ns[event.process] = event.time_ns
             return
         if self._invoked_ns.pop(event.process, -1) < self._since_ns:
+            return
+        if workload_of(event.f) == "lock":
             return
         asked = [Refused("node", event.node)]
         if f in _WRITES or (f == "txn" and any(step[0] != "r" for step in event.value)):
@@ -90,9 +110,7 @@ class Refusals:
                 self._writing.add(event.node)
         # The only kind of write of a workload that runs alone is among the writes already.
         is_one_of_several = Refused("writes") in asked and workload_of(event.f)
-        if is_call(event.value):
-            self._see_call(event)
-        elif self._by_operation and (is_one_of_several or f == "dequeue"):
+        if self._by_operation and not kind and (is_one_of_several or f == "dequeue"):
             asked.append(Refused("operation", event.f))
         if f == "write" and event.node in self._writing:  # a follower refuses every key
             asked.append(Refused("key", str(event.value[0])))
@@ -104,15 +122,19 @@ class Refusals:
         elif f in _WRITES or f in _READS:
             self._last_failure.update(dict.fromkeys(asked, event))
 
-    def _see_call(self, event: Operation) -> None:
-        name = plain_name(event.f)  # workloads that run together share no method
-        self._calls_since[name] = self._calls_since.get(name, False) or event.type == "ok"
-        if event.type == "ok":
-            self._calls_worked.add(name)
+    def _see_call(self, kind: str, event: Operation) -> None:
+        if is_call(event.value):
+            self._calls_of_promises.add(kind)
+        if is_answer(event):
+            self._calls_worked.add(kind)
+        if event.type == "invoke":
+            self._calls_begun.add(kind)
+        elif self._invoked_ns.get(event.process, -1) >= self._since_ns:
+            self._calls_since[kind] = self._calls_since.get(kind, False) or is_answer(event)
 
     async def stopped_calls(self, world: World, gap_ns: int) -> list[str]:
-        """Wait until each kind of call of a promise that once succeeded has done so again; return
-        those that only fail. One that has not ended within `gap_ns` is no longer tried.
+        """Wait until each kind of call that once got an answer has got one again; return those
+        that only fail. One that has not ended within `gap_ns` is no longer tried.
         """
         signals = signals_of(world)
 
@@ -124,11 +146,15 @@ class Refusals:
         def failing() -> list[str]:
             return sorted(awaited() & self._calls_since.keys())
 
+        def coming() -> frozenset[str]:
+            return awaited() & (self._calls_begun | self._calls_of_promises)
+
         if broken_at(world.trace()):  # a broken node may own the data
             return []
         try:
-            await wait_until(world, lambda: awaited() <= self._calls_since.keys(), gap_ns)
-            await wait_until(world, lambda: not failing(), signals.recovery_ns)
+            await wait_until(world, lambda: awaited() == coming(), _RARE_KIND_NS)
+            await wait_until(world, lambda: coming() <= self._calls_since.keys(), gap_ns)
+            await wait_until(world, lambda: not failing(), signals.standstill_ns)
             return failing()
         finally:
             signals.awaited_kinds = frozenset()

@@ -160,26 +160,30 @@ class _Judge:
         """Evaluate the eventual rules on the answers after the faults."""
         polling = Polling(self._definition, patience_ns)
         left: dict[Any, tuple[Paired, Unmet]] = {}
-        relapses = Relapses(self._definition, self._log, self._final)
+        relapses = Relapses(patience_ns)
+        repeated: dict[Rule, tuple[Paired, Unmet]] = {}
         answers = [one for one in self._final if one.ok]
         for one in sorted(answers, key=attrgetter("returned")):
             if not is_read(one.argument):
                 polling.restart()
+                relapses.restart()
             try:
                 unmet = polling.unmet(one.process, call_of(one), self._moment(one), one.returned_ns)
             except PromiseMistake as mistake:
                 self.obstacles.append(str(mistake))
                 return
-            relapses.see(one, self._run.history[one.returned].node, unmet)
+            node = self._run.history[one.returned].node
+            for each in relapses.see(node, call_of(one), unmet, one.returned_ns):
+                repeated.setdefault(each.rule, (one, each))
             for rule in self._definition.rules_of(one.f, eventual=True):
                 self._count(rule, one)
                 left.pop((rule, one.process, frozen(one.argument)), None)
             left |= {(each.rule, one.process, frozen(one.argument)): (one, each) for each in unmet}
         for one, each in left.values():
             self._conclude(one, each)
-        if must_last and relapses.found and all_can_serve(self._run):
-            for one, each in relapses.found.values():
-                words = f"after the rule had held, {each.words}"
+        if must_last and repeated and all_can_serve(self._run):
+            for one, each in repeated.values():
+                words = f"again after the rule had held, {each.words}"
                 self._report(each.rule, Breach(words, each.error), one)
 
     def discount_idle_rules(self) -> None:
@@ -215,11 +219,7 @@ class _Judge:
         from workloads.promise.model import WORK_MAX, check_model  # noqa: PLC0415 - loads numpy
 
         work = WORK_MAX // (_SHARE_WHILE_RUNNING if self._run.is_cut_off else 1)
-        try:
-            outcomes = check_model(self._definition, self._operations, work)
-        except PromiseMistake as mistake:
-            self.obstacles.append(str(mistake))
-            return
+        outcomes = check_model(self._definition, self._operations, work)
         self.counts[_MODEL] = sum(one.ok for one in self._operations)
         for one in outcomes:
             if one.valid is False:

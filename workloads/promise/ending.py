@@ -1,9 +1,10 @@
 """The ending of a promise, once all faults are undone. It follows `workloads.ending`.
 
 1. One thread at each node makes every read, and polls it until its eventual rules hold.
-2. Each kind of write must succeed at some node.
+2. Each kind of write must get an answer at some node.
 3. With eventual rules or a ``settle_s``, step 1 is repeated: only new work shows a dead worker.
    The newest reads are then made several times, because a rule must go on holding.
+4. If it did not, work in the background gets time to end, and step 3 is repeated.
 
 A job whose worker crashed may run a second time when its lease ends, long after all jobs are done.
 So where a rule could see that, step 3 waits until `watch_ns` is over.
@@ -27,6 +28,7 @@ from harness.generator import (
     Generator,
     Generatorish,
     delay,
+    generator,
     on_threads,
     phases,
     sleep,
@@ -41,6 +43,7 @@ from workloads.promise.calls import Call, Moment
 from workloads.promise.definition import Definition
 from workloads.promise.load import Load
 from workloads.promise.parts import Action
+from workloads.promise.relapses import Relapses
 from workloads.promise.results import restored
 from workloads.promise.rules import Polling, PromiseMistake, Wait
 
@@ -50,6 +53,8 @@ _CONFIRMED_READS: Final = 3
 """So many further answers of each kind of read must meet its eventual rules, for so many of its
 newest arguments.
 """
+_CONFIRMATIONS_AFTER_RELAPSE: Final = 60
+"""More, so that a rare bad answer which has shown once shows again."""
 _FIRST_TRIES: Final = 8
 """How often a write is tried for each node if it has not worked under load."""
 
@@ -92,15 +97,20 @@ class Ending:
         self._threads = threads
         self._limits = limits
         self._linger_ns = linger_ns
-        self._polling = Polling(load.definition, patience_ns(limits.recovery_ns, limits.settle_ns))
+        self._patience_ns = patience_ns(limits.recovery_ns, limits.settle_ns)
+        self._polling = Polling(load.definition, self._patience_ns)
+        self._relapses = Relapses(self._patience_ns)
+        self._has_relapsed_again = False
         self._answers_ns: list[int] = []
         self._writes_seen = 0
         self._is_lost = False
 
     def generator(self) -> Generator:
-        """Return the three steps."""
-        steps = map(when_due, (self._reads, self._write, self._linger, self._reads_again))
-        return on_threads(self._threads, phases(*steps))
+        """Return the steps."""
+        steps = [self._reads, self._write, self._linger, self._reads_again]
+        if self._is_thorough:
+            steps += [self._wait_after_relapse, self._reads_after_relapse]
+        return on_threads(self._threads, phases(*map(when_due, steps)))
 
     def is_settled(self, read: Operation) -> bool:
         """Return whether the answer to a final read stands, so that it is not polled again."""
@@ -109,6 +119,7 @@ class Ending:
         if self._writes_seen != self._writes():
             self._writes_seen = self._writes()
             self._polling.restart()
+            self._relapses.restart()
         call = Call(read.f, tuple(read.value[ARGS]), restored(read.value[RESULT]), ok=True)
         moment = Moment(self._load.log)
         try:
@@ -116,6 +127,8 @@ class Ending:
         except PromiseMistake:  # the checker meets it too, and reports it
             self._is_lost = True
             return True
+        if self._is_thorough and self._relapses.see(read.node, call, unmet, read.time_ns):
+            self._has_relapsed_again = True
         is_over = self._limits.timeouts.is_hopeless or any(
             one.wait is not Wait.GOES_ON for one in unmet
         )
@@ -151,15 +164,15 @@ class Ending:
 
     def _each_write(self) -> Generator:
         load, writes = self._load, self._definition.writes
-        successes = {one.name: len(load.log.acknowledged[one.name]) for one in writes}
+        answers = load.answers.copy()
         attempts = load.attempts.copy()
         nodes = len(self._threads)  # only one of them may take writes
 
         def is_due(name: str) -> bool:
-            if len(load.log.acknowledged[name]) > successes[name]:
+            if load.answers[name] > answers[name]:
                 return False
             has_tries_left = load.attempts[name] - attempts[name] < _FIRST_TRIES * nodes
-            return successes[name] > 0 or has_tries_left or not self._writes()
+            return answers[name] > 0 or has_tries_left or not self._writes()
 
         def due() -> list[Action[Any]]:
             return [one for one in writes if load.can_draw(one) and is_due(one.name)]
@@ -182,7 +195,22 @@ class Ending:
             return None
         return self._reads(when_due(self._confirmations) if self._is_thorough else None)
 
-    def _confirmations(self) -> Generatorish:
+    def _is_in_doubt(self) -> bool:
+        return bool(self._relapses.first_ns) and not (self._is_lost or self._has_relapsed_again)
+
+    def _wait_after_relapse(self) -> Generatorish:
+        if not self._is_in_doubt():
+            return None
+        self._signals.spent.turn_to(LATE_EFFECTS)
+        return sleep(self._patience_ns)
+
+    def _reads_after_relapse(self) -> Generatorish:
+        if not self._is_in_doubt():
+            return None
+        again = generator(self._confirmations(_CONFIRMATIONS_AFTER_RELAPSE))
+        return self._reads(_While(self._is_in_doubt, again))
+
+    def _confirmations(self, count: int = _CONFIRMATIONS) -> Generatorish:
         if self._is_lost:
             return None
         reads = self._load.final_reads()
@@ -190,7 +218,7 @@ class Ending:
         for action in self._definition.reads:
             if self._definition.rules_of(action.name, eventual=True):
                 newest = [one for one in reads if one["f"] == action.name][-_CONFIRMED_READS:]
-                again += [one for one in newest for _ in range(_CONFIRMATIONS // len(newest))]
+                again += [one for one in newest for _ in range(count // len(newest))]
         return again
 
 

@@ -14,6 +14,7 @@ from math import prod
 from random import Random
 from typing import Any, Final
 
+from cluster.requests import EXPECTED_REFUSAL
 from cluster.trace import Event, Fault, Stopped
 from cluster.worlds.run_signals import RunSignals, signals_of
 from harness.errors import UserMistake
@@ -26,6 +27,7 @@ from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 from workloads.promise.backlog import PromiseBacklog
 from workloads.promise.calls import Call, CallLog, copied
 from workloads.promise.definition import Definition
+from workloads.promise.expected_refusals import ExpectedRefusals
 from workloads.promise.parts import Action, Earlier, Supplied, Unique, require_plain
 from workloads.promise.results import restored, stored
 from workloads.system_client import NodeCaller, Unsuccessful
@@ -42,7 +44,14 @@ _SEEDS: Final = 1 << 30
 class Load:
     """The calls of one run."""
 
-    def __init__(self, definition: Definition, signals: RunSignals | None = None) -> None:
+    def __init__(
+        self,
+        definition: Definition,
+        signals: RunSignals | None = None,
+        *,
+        learns_refusals: bool = False,
+    ) -> None:
+        self._refusals = ExpectedRefusals(learns=learns_refusals)
         self._signals = signals or RunSignals()
         self.definition = definition
         self.log = CallLog()
@@ -50,6 +59,8 @@ class Load:
         self.had_faults = False
         """Whether any fault came before the ending."""
         self.attempts: Counter[str] = Counter()
+        self.answers: Counter[str] = Counter()
+        """The successes and the expected refusals of each operation."""
         self._highest = 0
         self._sizes: dict[str, int] = {}
         sources = [source for one in definition.actions.values() for source in one.sources]
@@ -169,7 +180,13 @@ class Load:
             if outcome.kind == "info":
                 self.note(call)
             self._follow(call, operation, caller)
+            if self._refusals.see(action, str(outcome), lambda: _has_faults(caller.world.trace())):
+                self.answers[action.name] += 1
+                words = str(outcome).partition(": ")[2]
+                raise Unsuccessful(outcome.kind, f"{EXPECTED_REFUSAL}: {words}") from outcome
             raise
+        self.answers[action.name] += 1
+        self._refusals.succeeded(action)
         result = stored(result)
         call = Call(action.name, tuple(args), restored(result), ok=True)
         self.note(call)

@@ -14,6 +14,7 @@ from enum import Enum
 from typing import Any, Final, NamedTuple
 
 import numpy as np
+from msgspec.structs import replace
 
 from cluster.systems.system import Fail
 from harness.checkers.checker import Valid
@@ -56,25 +57,50 @@ class _OutOfBudget(Exception):
 def check_model(
     definition: Definition, operations: Sequence[Paired], work_max: int = WORK_MAX
 ) -> list[Outcome]:
-    """Return the outcome for each key. Raises PromiseMistake if a call has no key."""
+    """Return the outcome for each key, and a last one if a call has no key."""
     promise = definition.at(Moment(CallLog()))
     by_key: defaultdict[Hashable, list[Paired]] = defaultdict(list)
-    try:
-        for one in operations:
-            if one.ok or (one.possible and not definition.actions[one.f].reads):
-                by_key[promise.key(Call(one.f, tuple(copied(one.argument[ARGS]))))].append(one)
-    except Exception as error:
-        raise mistake_of("the key of the model", error) from error
+    mistakes: list[Outcome] = []
+    strays: list[Paired] = []
+    for one in operations:
+        writes = one.possible and not definition.actions[one.f].reads
+        if not (one.ok or writes):
+            continue
+        try:
+            by_key[promise.key(Call(one.f, tuple(copied(one.argument[ARGS]))))].append(one)
+        except Exception as error:  # noqa: BLE001 - the user's code
+            if not mistakes:
+                words = str(mistake_of("the key of the model", error))
+                mistakes.append(Outcome("unknown", words, is_mistake=True))
+            if writes:
+                strays.append(one)
     outcomes = []
     undecided = 0
     for own in by_key.values():
         work = work_max if undecided < _UNDECIDED_KEYS_MAX else work_max // 100
         try:
             outcomes.append(_Key(definition, own).check(work))
+            if outcomes[-1].valid is False and not _stands(definition, own, strays, work):
+                words = f"{mistakes[0].words}; without such calls, {outcomes[-1].words}"
+                outcomes[-1] = Outcome("unknown", words, is_mistake=True)
             undecided += outcomes[-1].valid == "unknown"
         except PromiseMistake as mistake:
             outcomes.append(Outcome("unknown", str(mistake), is_mistake=True))
-    return outcomes
+    return outcomes + mistakes
+
+
+def _stands(
+    definition: Definition, own: Sequence[Paired], strays: Sequence[Paired], work: int
+) -> bool:
+    """Return whether a key is violated, whichever of the writes without a key belong to it."""
+    if not strays:
+        return True
+    optional = [replace(one, type="info", returned=NEVER) for one in strays]
+    together = sorted([*own, *optional], key=lambda one: one.called)
+    try:
+        return _Key(definition, together).check(work).valid is False
+    except PromiseMistake:
+        return False
 
 
 class _Key:

@@ -55,6 +55,7 @@ class Action(Generic[Args_co]):
     weight: float
     reads: bool
     name: str = ""
+    refusals: tuple[str, ...] = ()
 
     def __set_name__(self, owner: type, name: str) -> None:
         self.name = self.name or name
@@ -75,28 +76,50 @@ class _Declare:
         self._reads = reads
 
     @overload
-    def __call__(self, *, weight: float = 1) -> Action[tuple[()]]: ...
-    @overload
-    def __call__(self, a: Source[_A], /, *, weight: float = 1) -> Action[tuple[_A]]: ...
+    def __call__(self, *, weight: float = 1, refusals: Sequence[str] = ()) -> Action[tuple[()]]: ...
     @overload
     def __call__(
-        self, a: Source[_A], b: Source[_B], /, *, weight: float = 1
+        self, a: Source[_A], /, *, weight: float = 1, refusals: Sequence[str] = ()
+    ) -> Action[tuple[_A]]: ...
+    @overload
+    def __call__(
+        self, a: Source[_A], b: Source[_B], /, *, weight: float = 1, refusals: Sequence[str] = ()
     ) -> Action[tuple[_A, _B]]: ...
     @overload
     def __call__(
-        self, a: Source[_A], b: Source[_B], c: Source[_C], /, *, weight: float = 1
+        self,
+        a: Source[_A],
+        b: Source[_B],
+        c: Source[_C],
+        /,
+        *,
+        weight: float = 1,
+        refusals: Sequence[str] = (),
     ) -> Action[tuple[_A, _B, _C]]: ...
     @overload
-    def __call__(self, *sources: Source[Any], weight: float = 1) -> Action[tuple[Any, ...]]: ...
-    def __call__(self, *sources: Source[Any], weight: float = 1, **named: Any) -> Action[Any]:
-        """Return an operation with one source for each argument; `weight` is its frequency."""
+    def __call__(
+        self, *sources: Source[Any], weight: float = 1, refusals: Sequence[str] = ()
+    ) -> Action[tuple[Any, ...]]: ...
+    def __call__(
+        self, *sources: Source[Any], weight: float = 1, refusals: Sequence[str] = (), **named: Any
+    ) -> Action[Any]:
+        """Return an operation with one source for each argument; `weight` is its frequency.
+
+        A `Fail` whose message contains one of `refusals` is an answer, and may last for ever.
+        """
         if named:
             raise TypeError(f"give the argument {next(iter(named))} by position, without its name")
         if not _is_amount(weight) or not (weight or self._reads):
             raise TypeError(f"weight must be a number above 0, or 0 for a read, not {weight!r}")
         for source in sources:
             _check_source(source, reads=self._reads)
-        return Action(sources, weight, self._reads)
+        texts = tuple(refusals) if isinstance(refusals, list | tuple) else (refusals,)
+        words = tuple(one for one in texts if isinstance(one, str) and one.strip())
+        if words != texts:
+            raise TypeError(f'refusals must be texts, as in ["sold out"], not {brief(refusals)}')
+        if words and self._reads:
+            raise TypeError("a read has no refusals; let the client return them as results")
+        return Action(sources, weight, self._reads, refusals=words)
 
 
 operation: Final = _Declare(reads=False)

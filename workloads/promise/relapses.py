@@ -1,60 +1,47 @@
-"""Finds eventual rules that held after the faults, and then no longer did."""
+"""Finds eventual rules that hold after the faults, and are then broken again and again.
+
+One relapse proves nothing: work in the background may begin after the first good answer. The ending
+of a run and its checker both follow the final answers with a `Relapses`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Any
 
-from harness.history.paired import Paired
-from harness.history.promised import is_read
 from harness.history.values import frozen
-from workloads.promise.calls import CallLog, Moment, call_of
-from workloads.promise.definition import Definition
+from workloads.promise.calls import Call
 from workloads.promise.parts import Rule
-from workloads.promise.rules import PromiseMistake, Unmet, violation
+from workloads.promise.rules import Unmet
 
 
 class Relapses:
-    """Follows the answers among the `final` operations. Each node catches up by itself."""
+    """Follows the answers since the last write. Each node catches up by itself."""
 
-    def __init__(self, definition: Definition, log: CallLog, final: Sequence[Paired]) -> None:
-        self._definition, self._log = definition, log
-        self._writes = [one for one in final if one.possible and not is_read(one.argument)]
-        self._held: dict[tuple[Rule, str, Any], Paired] = {}
-        self.found: dict[Rule, tuple[Paired, Unmet]] = {}
-        """The first relapse of each rule."""
+    def __init__(self, patience_ns: int) -> None:
+        """Work in the background may go on for `patience_ns` after the first relapse."""
+        self._patience_ns = patience_ns
+        self._good: set[Any] = set()
+        self.first_ns: dict[Rule, int] = {}
+        """The time of the first relapse of each rule."""
 
-    def see(self, answer: Paired, node: str, unmet: Sequence[Unmet]) -> None:
-        """Take the next answer, with the rules that it does not meet."""
-        broken = {one.rule: one for one in unmet}
-        for rule in self._definition.rules_of(answer.f, eventual=True):
-            asked = (rule, node, frozen(answer.argument))
-            held = self._held.get(asked)
-            if rule not in broken:
-                self._held[asked] = answer
-            elif held and rule not in self.found and self._goes_back(rule, held, answer):
-                self.found[rule] = (answer, broken[rule])
+    def restart(self) -> None:
+        """Forget all answers, because a write may make even old data pending again."""
+        self._good.clear()
+        self.first_ns.clear()
 
-    def _goes_back(self, rule: Rule, held: Paired, answer: Paired) -> bool:
-        """Return whether no write since `held` explains that `answer` breaks the rule."""
-        if answer.called < held.returned:
-            return False
-        newer = [
-            one
-            for one in self._writes
-            if one.returned > held.called and one.called < answer.returned
-        ]
-        if not newer:
-            return True
-
-        def breaks(acknowledged_before: int) -> bool:
-            moment = Moment(self._log, acknowledged_before, answer.returned)
-            return bool(violation(self._definition, rule, moment, call_of(answer)))
-
-        # New work breaks a rule such as "the queue is empty" whichever calls count. The old calls
-        # are to blame only if the rule holds without any.
-        moments = [held.called, *(one.returned for one in newer if one.ok)]
-        try:
-            return not breaks(-1) and all(map(breaks, moments))
-        except PromiseMistake:  # a rule need not expect the effects of calls that it is not shown
-            return False
+    def see(self, node: str, call: Call[Any], unmet: Sequence[Unmet], time_ns: int) -> list[Unmet]:
+        """Take the next answer; return those of its `unmet` rules that relapse once too often."""
+        asked = (node, call.name, frozen(call.args))
+        if not unmet:
+            self._good.add(asked)
+        if not unmet or asked not in self._good:
+            return []
+        self._good.remove(asked)
+        repeated = []
+        for one in unmet:
+            if one.rule not in self.first_ns:
+                self.first_ns[one.rule] = time_ns
+            elif time_ns - self.first_ns[one.rule] >= self._patience_ns:
+                repeated.append(one)
+        return repeated

@@ -553,6 +553,8 @@ def _overtime_ns(
     waits_ns += sum(
         2 * longest_wait_ns(one, patience_ns) + rejoin_ns for one in load.stated.values()
     )
+    if scenario.rules >= EVERYDAY_RULES:  # it waits once more after a relapse
+        waits_ns += len(load.stated) * patience_ns
     return OVERTIME_NS + waits_ns + round((reads_s + system.settle_s) * SECOND_NS)
 
 

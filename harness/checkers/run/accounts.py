@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, obstructed, untested
-from harness.checkers.run.kinds import Kind
+from harness.checkers.run.kinds import Kind, is_answer
 from harness.checkers.run.missing_reads import missing_for_a_while
 from harness.checkers.run.read_back import all_can_serve, end_of_faults
 from harness.checkers.traits import Traits
@@ -24,7 +24,9 @@ FURTHER_KINDS: Final = "kinds"
 """The field of ``write-again`` with each further kind that it tried, and its last error or ""."""
 
 _SECOND_NS: Final = 1_000_000_000
-_ADVICE: Final = "if that refusal is right, let the client return it as a result"
+_ADVICE: Final = (
+    'if that refusal is right, declare its words, as in operation(..., refusals=["sold out"])'
+)
 
 
 class _Account:
@@ -37,12 +39,16 @@ class _Account:
 
     @property
     def answers(self) -> list[Operation]:
-        return [*filter(self.kind.is_answer, (*self.under_load, *self.final))]
+        return [*filter(is_answer, (*self.under_load, *self.final))]
+
+    @property
+    def successes(self) -> list[Operation]:
+        return [one for one in self.answers if one.type == "ok"]
 
     def stopped_for_ns(self, ending: Sequence[Operation]) -> int:
         """Return for how long the ending has tried in vain what had worked; else -1."""
-        has_worked = any(map(self.kind.is_answer, self.under_load))
-        if not has_worked or not self.final or any(map(self.kind.is_answer, self.final)):
+        has_worked = any(map(is_answer, self.under_load))
+        if not has_worked or not self.final or any(map(is_answer, self.final)):
             return -1
         # The writes of a promise take turns, within one time limit.
         tried = [one for one in ending if is_call(one.value) and not is_read(one.value)]
@@ -107,10 +113,10 @@ def _why_unanswered(f: str, accounts: Mapping[str, _Account]) -> str:
     if errors := [one.error for one in (*own.under_load, *own.final) if one.error]:
         return f"`{f}` never got an answer; its last error: {errors[-1]}"
     for other in (*own.kind.needs_result_of, *own.kind.needs_argument_of):
-        if not accounts[other].answers:
+        if not accounts[other].successes:
             return f"`{f}` needs a call of `{other}`, which never succeeded"
     for other in own.kind.needs_result_of:
-        if all(one.value[RESULT] is None for one in accounts[other].answers):
+        if all(one.value[RESULT] is None for one in accounts[other].successes):
             return f"`{f}` needs the result of `{other}`, which returns nothing"
     return f"`{f}` was never called; search longer"
 
@@ -175,7 +181,7 @@ class WorksAgain:
         """Yield the last failure and a finding. If no write of a promise works, that is one."""
         ended = [one for one in ending if is_call(one.value) and one.type != "invoke"]
         writes = [one for one in ended if one.f in accounts and not is_read(one.value)]
-        if writes and all(one.type != "ok" for one in writes):
+        if writes and not any(map(is_answer, writes)):
             last = writes[-1]
             what = (
                 f"no node took a write for {(last.time_ns - writes[0].time_ns) / _SECOND_NS:.0f} s "

@@ -2,6 +2,7 @@
 
 import msgspec
 
+from cluster.requests import EXPECTED_REFUSAL, LOCK_IS_HELD, MISMATCH, TOKEN_REFUSED
 from harness.history.operation import Operation
 
 
@@ -10,8 +11,6 @@ class Kind(msgspec.Struct, frozen=True):
 
     name: str
     reads: bool = False
-    refusal: str = ""
-    """The error that is a definite answer, such as the mismatch of a compare-and-set."""
     is_tried_again: bool = False
     """Whether the ending repeats it until it works, and no checker of keys or reads judges that."""
     may_lag: bool = False
@@ -21,6 +20,10 @@ class Kind(msgspec.Struct, frozen=True):
     needs_result_of: tuple[str, ...] = ()
     needs_argument_of: tuple[str, ...] = ()
 
-    def is_answer(self, event: Operation) -> bool:
-        """Return whether an event of this kind is a definite answer."""
-        return event.type == "ok" or (bool(self.refusal) and event.error == self.refusal)
+
+def is_answer(event: Operation) -> bool:
+    """Return whether an event is a success, or a refusal that belongs to its workload."""
+    if event.type != "fail":
+        return event.type == "ok"
+    is_of_shipped = event.error in (MISMATCH, LOCK_IS_HELD, TOKEN_REFUSED)
+    return is_of_shipped or event.error_code == EXPECTED_REFUSAL

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 from tiny_world import TinyWorld
 
+from cluster.requests import LOCK_IS_HELD, MISMATCH, TOKEN_REFUSED
 from cluster.worlds.run_signals import RunSignals
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
@@ -97,4 +98,31 @@ def test_a_kind_of_a_promise_that_only_fails_stops_the_faults(outcome, stopped):
                 refusals.see(Operation(time_ns=1, type=one, f=f, value={"args": []}))
 
     assert asyncio.run(refusals.stopped_calls(world, 0)) == stopped
+    assert not refusals.lasting([], 0)
+
+
+@pytest.mark.parametrize(
+    ("f", "error", "waited_s"),
+    [
+        *((f, "broken", 1) for f in ("cas", "watch/delete", "compact", "release", "lock/write")),
+        ("cas", MISMATCH, 0),
+        ("lock/acquire", LOCK_IS_HELD, 0),
+        ("lock/release", TOKEN_REFUSED, 0),
+        ("compact", "", 0.5),
+    ],
+)
+def test_a_stuck_kind_of_a_shipped_workload_stops_the_faults(f, error, waited_s):
+    """An answer costs no wait, and a kind that nobody tries only a short one."""
+    refusals, world = Refusals(by_operation=True), World([])
+    world.signals.standstill_ns = SECOND_NS
+    for kind in ("invoke", "ok"):
+        refusals.see(Operation(time_ns=0, type=kind, f=f))
+    refusals.count_from(0)
+    for kind in ("invoke", "fail") if error else ():
+        refusals.see(Operation(time_ns=0, type=kind, f=f, error=error))
+
+    stopped = asyncio.run(refusals.stopped_calls(world, 9 * SECOND_NS))
+
+    assert stopped == ([f] if error == "broken" else [])
+    assert world.now_ns() == waited_s * SECOND_NS
     assert not refusals.lasting([], 0)

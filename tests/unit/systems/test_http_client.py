@@ -109,3 +109,17 @@ def test_a_reply_without_a_length_is_unknown_if_its_node_crashed(text, lives, is
         else:
             with pytest.raises(UnknownOutcome, match="the node ended"):
                 client.post("/")
+
+
+@pytest.mark.parametrize("count", [0, 1, 2])
+def test_declared_lines_are_a_list_for_any_number_of_rows(count):
+    """The server calls them JSON."""
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        closing(client_of(server)) as client,
+        ThreadPoolExecutor() as pool,
+    ):
+        server.settimeout(5)
+        pool.submit(answer_once, server, reply(200, "{}\n" * count, JSON))
+
+        assert client.get("/", lines=True) == [{}] * count

@@ -212,3 +212,20 @@ def test_a_model_that_raises_for_one_key_hides_no_violation_of_another(members, 
 
     assert verdict.valid == valid
     assert verdict.evidence[0]["blocks_pass"]
+
+
+@pytest.mark.parametrize(("found", "valid"), [(1, "unknown"), (2, "unknown"), (99, False)])
+def test_a_call_without_a_key_hides_no_violation_of_a_key(found, valid):
+    """But a write without a key may explain an answer."""
+
+    class Partly(Registers):
+        def key(self, call):
+            return {"a": 1}[call.args[0]]
+
+    strays = [("write", ["b", value], None) for value in range(2, 40)]
+    events = calls(("write", ["a", 1], None), *strays, ("read", ["a"], found))
+
+    verdict = Partly.workload().checkers[0].check(run_of(events))
+
+    assert verdict.valid == valid
+    assert verdict.evidence[0]["blocks_pass"]

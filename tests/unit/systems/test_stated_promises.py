@@ -283,6 +283,78 @@ def test_new_work_may_break_an_eventual_rule_for_a_while(run):
     assert run(COUNTER + rule, Store("honest", Works)).valid is True
 
 
+def test_a_new_write_may_make_an_old_item_pending_again(run):
+    """It is indexed anew."""
+
+    class Indexes(Data):
+        def write(self, key, _value):
+            self.values[key] = self.now_ns + 500 * MS
+
+        def elements(self):
+            return [key for key, ready_ns in self.values.items() if ready_ns < self.now_ns]
+
+    body = """
+    write = operation(["a", "b"], unique())
+    elements = read()
+    @eventually(elements)
+    def is_indexed(self, keys):
+        assert {call.args[0] for call in self.acknowledged(self.write)} <= {*keys}
+"""
+    assert run(body, Store("honest", Indexes)).valid is True
+
+
+@pytest.mark.parametrize(
+    ("lag_ms", "work_ms", "valid"), [(5, 50, True), (20, 50, True), (20, 10**9, False)]
+)
+def test_work_may_begin_after_the_first_good_answer(run, lag_ms, work_ms, valid):
+    """But it must end."""
+
+    class Transfers(Data):
+        def increment(self, _amount):
+            if self.now_ns > LOAD_S * 1e9:
+                self.queue.append(self.now_ns + lag_ms * MS)
+
+        def count(self):
+            return sum(0 < self.now_ns - began_ns < work_ms * MS for began_ns in self.queue)
+
+    rule = "    @eventually(count)\n    def is_idle(self, count):\n        assert not count"
+
+    assert run(COUNTER + rule, Store("honest", Transfers)).valid is valid
+
+
+@pytest.mark.parametrize(
+    ("until_ms", "declared", "at_last", "valid"),
+    [
+        (LOAD_S * 900, ["sold out"], "sold out", True),
+        (LOAD_S * 900, [], "sold out", "unknown"),
+        (LOAD_S * 900, ["sold out"], "read-only", "unknown"),
+        (100, [], "sold out", True),
+        (100, [], "read-only", "unknown"),
+    ],
+)
+def test_a_refusal_may_last_if_it_is_declared_or_older_than_the_faults(
+    run, until_ms, declared, at_last, valid
+):
+    """That excuses no other refusal."""
+
+    class Seats(Data):
+        def increment(self, _amount):
+            if self.now_ns > until_ms * MS:
+                reason = at_last if self.now_ns > LOAD_S * 1e9 else "sold out"
+                raise Fail(f"POST /seats/{self.now_ns}: 409 {reason}")
+
+    body = f"""
+    increment = operation([1], weight=5, refusals={declared})
+    count = read()
+    @always(count)
+    def anything(self, count): pass
+"""
+    judgement = run(body, Store("honest", Seats))
+
+    assert judgement.valid == valid
+    assert valid is True or "refusals=[" in findings(judgement)[0]["what"]
+
+
 def test_what_was_deleted_may_be_missing_until_it_is_written_again(run):
     """A write in between explains the later answer."""
 
@@ -323,6 +395,8 @@ def test_a_rule_cannot_change_the_history(run, calls):
         ("put = operation([b'x'])", "py:5: .*cannot be an argument"),
         ("put = operation(key=[1])", "py:5: .*by position"),
         ("put = operation(weight=0)", "py:5: .*weight must be"),
+        ("put = operation(refusals=[409])", "py:5: .*must be texts"),
+        ("get = read(refusals=['no'])", "py:5: .*a read has no refusals"),
         ("get = read(unique())", "py:5: .*use argument_of"),
         ("get = read(argument_of(increment, 1))", "py:5: .*no argument at position 1"),
         ("@always\n    def rule(self): pass", r"py:5: .*write @always\(name\)"),

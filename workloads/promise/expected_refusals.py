@@ -1,0 +1,45 @@
+"""Knows the refusals that are answers of an application, such as "sold out"."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable
+from typing import Any, Final
+
+from cluster.requests import MISSING
+from workloads.promise.parts import Action
+
+_IN_A_ROW: Final = 12
+_CODES_OF_FAIL: Final = ("failed", MISSING)
+_NUMBER_OR_ID: Final = re.compile(r"[\w-]*\d[\w-]*")
+
+
+class ExpectedRefusals:
+    """Those that an operation declares. If it `learns`, also that of a write which has worked, and
+    was then only refused before any fault: it has used something up.
+    """
+
+    def __init__(self, *, learns: bool) -> None:
+        self._learns = learns
+        self._since_success: dict[str, Counter[str]] = {}
+
+    def succeeded(self, action: Action[Any]) -> None:
+        """Note that nothing which `action` needs is used up."""
+        if not action.reads:
+            self._since_success[action.name] = Counter()
+
+    def see(self, action: Action[Any], error: str, has_faults: Callable[[], bool]) -> bool:
+        """Take the error of the next unsuccessful call, and return whether it is expected."""
+        code, _, words = error.partition(": ")
+        # A lost reply or connection is a fault too, whoever has caused it.
+        self._learns = self._learns and code in _CODES_OF_FAIL and not has_faults()
+        if code not in _CODES_OF_FAIL:
+            return False
+        if any(declared in words for declared in action.refusals):
+            return True
+        counts = self._since_success.get(action.name, Counter())
+        reason = _NUMBER_OR_ID.sub("", words)
+        if self._learns:
+            counts[reason] += 1
+        return counts[reason] >= _IN_A_ROW
