@@ -56,8 +56,8 @@ class HttpClient:
         with with_remedy():
             import httpx  # noqa: PLC0415 - an extra, and slow to import
 
-        self._life_of_node = getattr(node, "life", None)
-        self._has_earlier_replies = getattr(node, "has_earlier_replies", False)
+        self._life_of_node = getattr(node, "_life", None)
+        self._has_earlier_replies = getattr(node, "_has_earlier_replies", False)
         self._not_sent = (httpx.ConnectError, httpx.ConnectTimeout)
         self._http = httpx.Client(
             base_url=httpx.URL(scheme="http", host=node.address, port=port or node.port),

@@ -37,9 +37,9 @@ class Node:
     never loses anything: configuration files belong there (`write`).
     """
 
-    life: Callable[[], object] | None = None
+    _life: Callable[[], object] | None = None
     """For `HttpClient`: a value that changes with each crash; None while the node is down."""
-    has_earlier_replies = False
+    _has_earlier_replies = False
     """Whether `HttpClient` takes replies as in the earlier release whose run is repeated."""
 
     def __init__(

@@ -139,7 +139,7 @@ class NodeSlot:
         return number
 
     def life(self) -> object:
-        """See `Node.life`."""
+        """See `Node._life`."""
         if not self.running or self.intent or self.host.killed_by is not None:
             return None
         newest = self.incarnations[-1]

@@ -297,8 +297,8 @@ class SystemWorld(Recovery):
     def connect(self, node: str) -> SystemConnection:
         """See `World`. Calls the methods of the system's client."""
         slot = self._slots[node]
-        slot.node.life = slot.life
-        slot.node.has_earlier_replies = self.signals.has_earlier_replies
+        slot.node._life = slot.life  # noqa: SLF001 - these two are not for users
+        slot.node._has_earlier_replies = self.signals.has_earlier_replies  # noqa: SLF001
         return SystemConnection(
             self.system, slot.node, slot.serve, self._writes_go, self.fail, service=slot.service
         )
