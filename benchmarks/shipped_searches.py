@@ -26,7 +26,7 @@ from recorded_searches import ROOT, recorded_search
 sys.path.insert(0, str(ROOT))
 
 from cluster.systems.catalogue import SHIPPED
-from harness.checkers.invariant_names import named_cause
+from harness.records.cause_groups import signature_of
 from harness.run_result import RunResult
 from harness.store import open_run
 from reports.guarantees import fault_count
@@ -59,7 +59,7 @@ def causes(given: argparse.Namespace) -> None:
         )
         for group in found["causes"]:
             print(
-                f"  {group['runs']} x {named_cause(group['cause'])}\n    {group['run']}", flush=True
+                f"  {group['runs']} x {signature_of(group).words}\n    {group['run']}", flush=True
             )
 
 

@@ -7,7 +7,12 @@ default, so an old run has no `sightings` even if it has causes. For the traits 
 """
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final
+
+from msgspec.structs import asdict
+
+from harness.checkers.old_causes import cause_from_stored
 
 
 def _code_version(results: Mapping[str, Any]) -> str:
@@ -21,10 +26,20 @@ def _workload_rules(results: Mapping[str, Any]) -> int:
     return results.get("workload_rules") or (1 if is_of_system else 0)
 
 
+def _groups(results: Mapping[str, Any], key: str) -> list[dict[str, Any]]:
+    """A group of runs had its cause only as text."""
+    return [
+        group
+        if "signature" in group
+        else {**group, "signature": asdict(cause_from_stored(group["cause"]))}
+        for group in results.get(key) or ()
+    ]
+
+
 def _causes(summary: Mapping[str, Any]) -> list[dict[str, Any]]:
     """A group had nothing about accepting it, and its verdict only at the end of its cause."""
     groups = []
-    for group in summary.get("causes") or ():
+    for group in _groups(summary, "causes"):
         valid = "unknown" if group["cause"].endswith(": unknown") else False
         groups.append(
             {"valid": valid, "entries": [], "known": "", "checker": "", "rough_entry": "", **group}
@@ -32,5 +47,9 @@ def _causes(summary: Mapping[str, Any]) -> list[dict[str, Any]]:
     return groups
 
 
-RESULT_UPGRADES: Final = {"code_version": _code_version, "workload_rules": _workload_rules}
-SUMMARY_UPGRADES: Final = {"causes": _causes}
+RESULT_UPGRADES: Final = {
+    "code_version": _code_version,
+    "workload_rules": _workload_rules,
+    "accepted": partial(_groups, key="accepted"),
+}
+SUMMARY_UPGRADES: Final = {"causes": _causes, "set_aside": partial(_groups, key="set_aside")}

@@ -6,12 +6,12 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from harness.checkers.invariant_names import named_cause
+from harness.records.cause_groups import signature_of
 from reports.wording import counted
 
 _WHY: Final = {
     "trial": "{outcome} in a trial of {what}",
-    "replaced": "unknown ({cause}), and tried again",
+    "replaced": "unknown ({checker}), and tried again",
     "late": "{outcome}, but the search had stopped at an earlier seed",
     "not started": "not started: {what}",
     "error": "ended by an error: {what}",
@@ -43,11 +43,11 @@ def runs_phrase(runs: Mapping[str, int]) -> str:
 
 def group_phrase(group: Mapping[str, Any]) -> str:
     """Say what became of a group of runs that were set aside."""
-    cause = named_cause(group["cause"]).removesuffix(": unknown")
+    checker = signature_of(group).checker if group["cause"] else ""
     what = group["what"].partition("\n")[0]
     if group["why"] == "cut off" and what:
         return f"cut off while work was overdue: {what}"
-    return _WHY[group["why"]].format(outcome=group["outcome"], cause=cause, what=what)
+    return _WHY[group["why"]].format(outcome=group["outcome"], checker=checker, what=what)
 
 
 def thin_phrase(thin: Mapping[str, Any]) -> str:

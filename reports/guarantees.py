@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from harness.checkers.run.accounts import unanswered_kinds
+from harness.checkers.signature import Cause
 from harness.checkers.stored_traits import stored_traits
 from harness.run_result import Guarantee, RunResult
 from reports.fault_spans import is_fault
@@ -58,7 +59,9 @@ _USER_FACTS: Final = 3
 _FACT: Final = re.compile(r"\{(\w+)(?::([^{}]*))?\}")
 
 
-def guarantees(results: Iterable[Mapping[str, Any]], causes: Sequence[str] = ()) -> list[Guarantee]:
+def guarantees(
+    results: Iterable[Mapping[str, Any]], causes: Sequence[Cause] = ()
+) -> list[Guarantee]:
     """Return what the valid ones among runs or searches proved together; nothing if one
     is invalid. A promise that an accepted cause has broken is left out, and so is that of any of
     `causes`: the signatures of bugs that these runs may have missed.
@@ -70,7 +73,7 @@ def guarantees(results: Iterable[Mapping[str, Any]], causes: Sequence[str] = ())
     broken |= {name for run in runs for name, one in run.checkers.items() if one.valid is False}
     runs = [run for run in runs if run.valid is True]
     checkers = {name: one for run in runs for name, one in run.checkers.items() if not one.same_as}
-    broken |= {name for name in checkers for cause in causes if cause.startswith(f"{name}: ")}
+    broken |= {cause.checker for cause in causes}
     checkers = {name: one for name, one in checkers.items() if name not in broken}
     totals = _totals(runs)
     crashes = " and ".join(_counted(totals, _CRASHES))

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from cluster.command_name import REPRISE, as_called
 from harness.checkers.entries import without_covered
 from harness.checkers.finding_order import summary
+from harness.checkers.signature import Cause
 from harness.checkers.traits import PROMISES
 from harness.errors import HarnessError
 from harness.records.crash_causes import read_cause
@@ -65,7 +66,9 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     """One cause. Its runs, reports and `test` are relative to the store, or empty."""
 
     id: str
+    cause: Cause
     signature: str
+    """`cause` in words."""
     entry: str
     state: State
     fails_night: bool
@@ -186,6 +189,7 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
     )
     return CauseRow(
         id=digest([cause.entry, cause.signature]),
+        cause=cause.example.cause,
         signature=cause.signature,
         entry=cause.entry,
         state=cause.state,

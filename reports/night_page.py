@@ -126,7 +126,7 @@ def _link(path: Path, folder: Path) -> str:
 
 def _proved(view: NightView, *rows: NightRow) -> list[Guarantee]:
     entries = {row.name for row in rows if row.expect != "invalid"}
-    causes = [one.signature for one in view.causes if one.entry in entries and one.state != "fixed"]
+    causes = [one.cause for one in view.causes if one.entry in entries and one.state != "fixed"]
     valid = [details(run).results for row in rows for run in row.runs if run.valid is True]
     return guarantees(valid, causes)
 

@@ -19,10 +19,10 @@ from jinja2 import Environment, FileSystemBytecodeCache, FileSystemLoader, Stric
 from cluster.trace import Event
 from cluster.worlds.activity import Activity
 from harness.checkers.checker import verdict_word
-from harness.checkers.invariant_names import named_cause
 from harness.history.journal import without_collector
 from harness.history.operation import Operation
 from harness.history.shown import printable
+from harness.records.cause_groups import signature_of
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
 from reports.accounts import group_phrase, runs_phrase
@@ -165,7 +165,7 @@ def environment() -> Environment:
         lstrip_blocks=True,
         keep_trailing_newline=True,
     )
-    for words in (badge_of, counted, named_cause, options_phrase, verdict_word, version_phrase):
+    for words in (badge_of, counted, options_phrase, signature_of, verdict_word, version_phrase):
         templates.filters[words.__name__] = words
     return templates
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from cluster.command_name import REPRISE, as_called
 from cluster.node_names import first_service
-from harness.checkers.invariant_names import named_cause
+from harness.records.cause_groups import signature_of
 from harness.run_result import RunResult
 from harness.verdict import OWN, Stimulus
 from reports.accounts import thin_phrase
@@ -46,7 +46,7 @@ def headline(
         if search and search.valid is True and search.seeds > 1:
             passed += f" in {counted(search.seeds - search.seeds_unknown, 'seed')}"
         if accepted := (search or results).accepted:
-            causes = "; ".join(named_cause(group["cause"]) for group in accepted)
+            causes = "; ".join(signature_of(group).words for group in accepted)
             passed += f", apart from {counted(len(accepted), 'accepted cause')}: {causes}"
         return f"{passed}; {thin_phrase(search.thin)}." if search and search.thin else f"{passed}."
     if results.valid is False:

@@ -21,14 +21,13 @@ from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import alike, is_cause
 from harness.checkers.finding_order import summary as summary_of
-from harness.checkers.invariant_names import named_cause
 from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS
 from harness.checkers.run.crash_facts import in_vain
 from harness.checkers.run.rejoin import REPAIRS
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
-from harness.records.cause_groups import groups_of_run
+from harness.records.cause_groups import groups_of_run, signature_of
 from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
 from harness.store import open_run
@@ -141,7 +140,7 @@ def _accepted_lines(summary: Summary) -> list[str]:
     """Return each accepted cause, and how many repairs and exits the verdict has allowed."""
     lines = []
     for group in summary.accepted:
-        entries = group["entries"] or [f"{named_cause(group['cause'])}, of a dependency"]
+        entries = group["entries"] or [f"{signature_of(group).words}, of a dependency"]
         lines += [f"  accepted:  {entry}" for entry in entries]
         if rough := group.get("rough_entry"):
             lines.append(f"    to hide no other bug, write that in place of: {rough}")
@@ -386,10 +385,10 @@ def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> lis
         is_unknown = group["valid"] == UNKNOWN
         if group["run"] or shown[is_unknown] < CAUSES_SHOWN:
             shown[is_unknown] += 1
-            cause = named_cause(group["cause"])
-            what = f"not valid: {cause}"
+            cause = signature_of(group)
+            what = f"not valid: {cause.words}"
             if is_unknown:
-                what = f"unknown ({cause.removesuffix(': unknown')})"
+                what = f"unknown ({cause.checker})"
             lines.append(f"  {group['runs']:>8,}  {what}; first seed {group['seed']}")
             if is_unknown and group["run"] and group["run"] != shown_run:
                 evidence = open_run(Path(group["run"])).read_results().evidence
@@ -420,7 +419,7 @@ def print_json(results: Mapping[str, Any]) -> None:
 
 
 def _accepted_phrase(summaries: Iterable[Summary]) -> str:
-    causes = {group["cause"] for one in summaries for group in one.accepted}
+    causes = {signature_of(group) for one in summaries for group in one.accepted}
     return f"; {counted(len(causes), 'accepted cause')}" if causes else ""
 
 

@@ -10,21 +10,23 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import force_setattr
 
 from cluster.trace import Event, Repaired, Stopped
 from cluster.weakness import Weakness, known_as
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.entries import EVERY_CAUSE, Entry, escaped, is_covered
+from harness.checkers.entries import EVERY_CAUSE, Entry, escaped, is_covered, parse_entry
 from harness.checkers.evidence import finding, obstructed, untested
 from harness.checkers.exits import ExitSigner
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import in_order, is_cause
+from harness.checkers.old_causes import cause_from_stored
 from harness.checkers.run.circumstances import REPAIR, FaultsBefore
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.read_back import end_of_faults
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.wrong_answers import WrongAnswers
-from harness.checkers.signature import Cause, cause_in, rough_cause_in
+from harness.checkers.signature import NOT_STORED, Cause, cause_in, rough_cause_in
 from harness.checkers.traits import Traits
 
 __all__ = ["EVERY_CAUSE", "MASKED", "Acceptance", "Sighting", "is_covered"]
@@ -45,12 +47,16 @@ class Sighting(msgspec.Struct, frozen=True, omit_defaults=True):
     checker: str = ""
     of_dependency: bool = False
     """Whether it is a weakness of a dependency, which needs no entry."""
-    signature: Cause | None = None
-    """What `cause` is the text of. Runs of earlier releases lack it."""
+    signature: Cause = NOT_STORED
+    """What `cause` is the text of."""
     rough: Cause | None = None
     """Its rough signature, if that is another."""
     rough_entry: str = ""
     """The user's entry that accepts it by that signature, and so may accept other bugs too."""
+
+    def __post_init__(self) -> None:
+        if self.signature == NOT_STORED:
+            force_setattr(self, "signature", cause_from_stored(self.cause))
 
 
 class Acceptance(msgspec.Struct, frozen=True):
@@ -95,7 +101,7 @@ class Acceptance(msgspec.Struct, frozen=True):
         signature, rough = cause_in(found).signature, rough_cause_in(found).signature
         before, to_blame = faults.of(found) if faults else (frozenset[str](), frozenset[str]())
         weaknesses = self.weaknesses.get(found.node or found.store, ())
-        known = max(known_as(_entry(one, to_blame), weaknesses) for one in (signature, rough))
+        known = max(known_as(str(_entry(one, to_blame)), weaknesses) for one in (signature, rough))
         of_dependency = bool(known) and not faults and found.node in self.dependencies
         precise = self._covering(signature, before)
         wider = [one for one in self._covering(rough, before) if one not in precise]
@@ -104,7 +110,7 @@ class Acceptance(msgspec.Struct, frozen=True):
             to_blame = before  # a night asks later whether the file still covers this entry
         return Sighting(
             cause=signature.stored,
-            entry=_entry(signature, to_blame),
+            entry=str(_entry(signature, to_blame)),
             is_accepted=of_dependency or is_listed,
             known=known,
             checker=signature.checker,
@@ -119,11 +125,11 @@ class Acceptance(msgspec.Struct, frozen=True):
         wanted = [_entry(signature, faults)]
         if not self.doubts_repairs:
             wanted.append(_entry(signature, faults - {REPAIR}))
-        return [one for one in self.entries if any(is_covered(each, [one]) for each in wanted)]
+        return [one for one in self.entries if any(map(parse_entry(one).covers, wanted))]
 
 
-def _entry(signature: Cause, faults: frozenset[str]) -> str:
-    return str(Entry(escaped(signature.words), faults))
+def _entry(signature: Cause, faults: frozenset[str]) -> Entry:
+    return Entry(escaped(signature.words), faults)
 
 
 NOTHING_ACCEPTED: Final = Acceptance()

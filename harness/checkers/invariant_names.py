@@ -61,11 +61,6 @@ def name_of(invariant: str) -> str:
     return NAMES.get(invariant, invariant)
 
 
-def named_cause(cause: str) -> str:
-    """Return a stored cause, such as ``registry: I1, after kill``, with its invariant's name."""
-    return re.sub(r"(?<=: )\w+(?=$|, after | \()", lambda code: name_of(code[0]), cause, count=1)
-
-
 def named_finding(what: str) -> str:
     """Return the stored text of a finding with words for the durable write that it names."""
     return _IN_FINDING.sub(lambda code: DURABLE_WRITES.get(code[0], code[0]), what)

@@ -22,6 +22,10 @@ from harness.checkers.invariant_names import CODES, name_of
 
 UNNAMED: Final = "violation"
 """The anomaly of a finding that names no rule."""
+EXPLORE: Final = "reprise explore"
+"""The checker of a cause that an exploration has found. Its anomaly is the crash, with its kind."""
+BEFORE_MESSAGE: Final = "; message: "
+"""What follows that crash in words."""
 _EXIT: Final = CODES["no-unexpected-failure"]
 
 
@@ -70,9 +74,16 @@ class Cause(msgspec.Struct, frozen=True):
         )
 
     def _text(self, anomaly: str) -> str:
-        message = f" ({with_place(self.message, self.place)})" if self.message else ""
+        error = with_place(self.message, self.place)
+        if self.checker == EXPLORE:
+            return f"{anomaly}{BEFORE_MESSAGE}{error}" if error else anomaly
+        message = f" ({error})" if self.message else ""
         after = f", after {self.code_point}" if self.code_point else ""
         return f"{self.checker}: {anomaly}{message}{after}"
+
+
+NOT_STORED: Final = Cause("", "")
+"""The default in a record that earlier releases stored with a text only; see `old_causes`."""
 
 
 def with_place(message: str, place: str) -> str:

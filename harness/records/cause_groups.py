@@ -10,10 +10,13 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Protocol
 
 import msgspec
+from msgspec.structs import force_setattr
 
 from harness.checkers.acceptance import MASKED, Sighting
 from harness.checkers.checker import Valid, verdict_word
 from harness.checkers.entries import without_covered
+from harness.checkers.old_causes import cause_from_stored
+from harness.checkers.signature import NOT_STORED, Cause
 from harness.records.failure_cause import causes_of, main_cause
 from harness.run_result import RunResult
 
@@ -56,54 +59,70 @@ class Group(msgspec.Struct, frozen=True):
     checker: str = ""
     rough_entry: str = ""
     """See `Sighting`."""
+    signature: Cause = NOT_STORED
+    """What `cause` is the text of."""
+
+    def __post_init__(self) -> None:
+        if self.signature == NOT_STORED:
+            force_setattr(self, "signature", cause_from_stored(self.cause))
+
+
+def signature_of(group: Mapping[str, Any]) -> Cause:
+    """Return the cause of a group among the attributes of a `RunResult`."""
+    return Cause(**group["signature"])
 
 
 def cause_of(results: Mapping[str, Any]) -> str:
-    """Return why a run with these results is not valid, "" if it is. Runs that fail alike have the
-    same text; `harness.checkers.invariant_names.named_cause` makes it readable.
-    """
+    """Return why a run with these results is not valid, as it is stored; "" if it is valid."""
+    run = RunResult.of(results)
+    return "" if run.valid is True else (main_cause(run) or _undecided(run)).stored
+
+
+def signatures_in(results: Mapping[str, Any]) -> list[Cause]:
+    """Return what a search groups a run by: the signature of each cause, the main one first."""
     run = RunResult.of(results)
     if run.valid is True:
-        return ""
-    if cause := main_cause(run):
-        return cause.stored
-    names = [name for name, checker in run.checkers.items() if checker.valid == run.valid]
-    if run.is_masked:
-        names = [MASKED]
-    return f"{', '.join(names)}: {verdict_word(run.valid)}"
-
-
-def cause_texts(results: Mapping[str, Any]) -> list[str]:
-    """Return what a search groups a run by: the signature of each cause, the main one first. Unlike
-    `cause_of`, these texts name no crash point.
-    """
-    if results["valid"] is True:
         return []
-    return [cause.signature.stored for cause in causes_of(results)] or [cause_of(results)]
+    return [cause.signature for cause in causes_of(run)] or [_undecided(run)]
+
+
+def _undecided(run: RunResult) -> Cause:
+    names = [name for name, checker in run.checkers.items() if checker.valid == run.valid]
+    return Cause(MASKED if run.is_masked else ", ".join(names), verdict_word(run.valid))
+
+
+def group_of_one(signature: Cause, seed: int, run: str, *, valid: Valid = False) -> Group:
+    """Return the group of a single run."""
+    return Group(signature.stored, 1, seed, run, valid, signature=signature)
+
+
+def merged(groups: Iterable[Group]) -> list[Group]:
+    """Return one group for each cause, the most frequent first, equally frequent ones in the order
+    of the search.
+    """
+    totals: dict[Cause, Group] = {}
+    for group in groups:
+        if first := totals.get(group.signature):
+            totals[group.signature] = msgspec.structs.replace(first, runs=first.runs + group.runs)
+        else:
+            totals[group.signature] = group
+    return sorted(totals.values(), key=lambda group: -group.runs)
 
 
 def grouped(briefs: Iterable[FailedRun]) -> list[Group]:
-    """Return the causes of these runs, the most frequent first, equally frequent ones in the order
-    of the search.
-    """
-    groups: dict[str, Group] = {}
-    for brief in briefs:
-        if not brief.cause:
-            continue
-        group = groups.get(brief.cause)
-        if group is None:
-            valid = getattr(brief, "valid", False)  # the first release did not ask for it
-            groups[brief.cause] = Group(brief.cause, 1, brief.seed, brief.run, valid)
-        else:
-            groups[brief.cause] = msgspec.structs.replace(group, runs=group.runs + 1)
-    return sorted(groups.values(), key=lambda group: -group.runs)
+    """Return the same for runs as the first release described them, which may lack a verdict."""
+    return merged(
+        Group(one.cause, 1, one.seed, one.run, getattr(one, "valid", False))
+        for one in briefs
+        if one.cause
+    )
 
 
 def with_entries(groups: Iterable[Group], sightings: Collection[Sighting]) -> list[Group]:
     """Return `groups` with what the `sightings` of their causes tell."""
     completed = []
     for group in groups:
-        own = [one for one in sightings if one.cause == group.cause]
+        own = [one for one in sightings if one.signature == group.signature]
         entries = without_covered(one.entry for one in own if not one.of_dependency)
         known = max((one.known for one in own), default="")
         checker = own[0].checker if own else ""
@@ -119,6 +138,6 @@ def with_entries(groups: Iterable[Group], sightings: Collection[Sighting]) -> li
 def groups_of_run(results: RunResult, *, accepted: bool) -> list[dict[str, Any]]:
     """Return the causes of one run that are `accepted`, or the others, as results store groups."""
     sightings = [one for one in results.sightings if one.is_accepted == accepted]
-    causes = dict.fromkeys(one.cause for one in sightings)
-    groups = [Group(cause, 1, results.seed, "") for cause in causes]
+    causes = dict.fromkeys(one.signature for one in sightings)
+    groups = [group_of_one(cause, results.seed, "") for cause in causes]
     return [msgspec.to_builtins(group) for group in with_entries(groups, sightings)]

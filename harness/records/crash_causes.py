@@ -18,6 +18,8 @@ from typing import Final, Literal
 import msgspec
 
 from harness.checkers.checker import Valid
+from harness.checkers.old_causes import cause_from_entry
+from harness.checkers.signature import NOT_STORED, Cause
 from harness.records.old_crash_causes import hang_s_in
 from harness.store import NotARunFolder, write_atomically
 from harness.version import FORMAT
@@ -97,13 +99,19 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """The named lines of the operations that are to blame."""
     entry: str = ""
     """What stands for it in the file of ``--accept``. It has no line numbers."""
-    entry_without_place: str = ""
+    signature: Cause = NOT_STORED
+    """What `entry` is the text of."""
+    rough: Cause | None = None
     """The same with `rough_message`, if that differs. It covers this cause too."""
     rough_entries: dict[str, list[str]] = {}
     """The entries without a message that cover it, each with its `lines`. One that names no kind
     stands for all of `KINDS_OF_A_CRASH`.
     """
     accepted: bool = False
+
+    def __post_init__(self) -> None:
+        if self.signature == NOT_STORED:
+            self.signature = cause_from_entry(self.entry)
 
 
 class Exploration(msgspec.Struct, kw_only=True):

@@ -21,6 +21,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.checkers.entries import Entry, escaped, is_covered, parse_entry
+from harness.checkers.signature import EXPLORE, Cause
 from harness.records.confidence import clean_runs_needed
 from harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
 
@@ -75,7 +76,7 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     """Why the reproducer gave no result in the last night."""
     marks: tuple[Mark, ...] = ()
     """One for each of the last nights, the newest last."""
-    former_signature: str = ""
+    former: Cause | None = None
     """The rough signature under which it was known before it got a precise one."""
 
     @property
@@ -85,19 +86,14 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
 
     def stands_for(self, seen: SeenCause) -> bool:
         """Return whether `seen` has this signature. One without its message stands for any."""
-        with_message = (f"{self.signature} (", f"{self.signature}; message: ")
-        return self.signature in (seen.signature, seen.rough_signature) or (
-            self.example.is_rough and seen.signature.startswith(with_message)
-        )
+        if self.example.is_rough and self.example.has(replace(seen.cause, message="", place="")):
+            return True
+        return self.example.has(seen.cause) or self.example.has(seen.rough)
 
     def once_included(self, seen: SeenCause, program: Program) -> bool:
         """Return whether `seen` was a part of this cause, until signatures told them apart."""
-        if not seen.rough_signature:
-            return False
-        is_former = seen.rough_signature == self.former_signature
-        return seen.rough_signature == self.signature or (
-            is_former and program.hash in self.bad_programs
-        )
+        is_former = seen.rough is not None and seen.rough == self.former
+        return self.example.has(seen.rough) or (is_former and program.hash in self.bad_programs)
 
     def is_accepted_by(self, accept: Sequence[str] | None) -> bool:
         """Return whether these lines accept it. Without lines to compare, it keeps its state."""
@@ -105,7 +101,7 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
         if accept is None or not lines:
             return self.state == "accepted"
         if not self.example.world:  # the lines of an exploration have another form
-            return {*lines} <= {*accept}
+            return {*lines} <= {*accept} or {*_rough_lines(self.example)} <= {*accept}
         both = zip(lines, _rough_lines(self.example), strict=True)
         return all(is_covered(line, accept) or is_covered(rough, accept) for line, rough in both)
 
@@ -117,15 +113,17 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
             return False
         if not seen.is_accepted or self.state == "fixed":
             return True
-        shown = {*seen.accept_lines, *_rough_lines(seen), seen.rough_signature}
+        shown = {*seen.accept_lines, *_rough_lines(seen)}
         return {*self.example.accept_lines} <= shown or self.is_accepted_by(accept)
 
 
 def _rough_lines(seen: SeenCause) -> Sequence[str]:
     """Return the lines that accept `seen` by its rough signature."""
-    if not seen.rough_signature:
+    if not seen.rough:
         return seen.accept_lines
-    signature = escaped(seen.rough_signature)
+    if seen.rough.checker == EXPLORE:
+        return [seen.rough.words for _ in seen.accept_lines]
+    signature = escaped(seen.rough.words)
     return [str(Entry(signature, parse_entry(line).faults)) for line in seen.accept_lines]
 
 
@@ -159,14 +157,14 @@ def after_night(
         own = [one for one in observations if one.entry == entry]
         tonight = _EntryNight(night, own, commits.get(entry, ()))
         earlier = memory.of_entry(entry)
-        known: dict[str, KnownCause] = {}
+        known: dict[Cause, KnownCause] = {}
         for cause in map(tonight.updated, earlier):
-            known.setdefault(cause.signature, cause)  # two rough ones may turn out to be one
+            known.setdefault(cause.example.cause, cause)  # two rough ones may turn out to be one
         for observation in own:
             for seen in observation.seen:
                 if not any(_is_listed_as(seen, cause) for cause in known.values()):
                     first = tonight.first_sighting(seen, observation, earlier)
-                    known[seen.signature] = tonight.updated(first)
+                    known[seen.cause] = tonight.updated(first)
         causes += known.values()
         if own and own[-1].commit.id:
             commits[entry] = (tonight.good_commit, own[-1].commit.id)
@@ -177,7 +175,7 @@ def after_night(
 
 def _is_listed_as(seen: SeenCause, cause: KnownCause) -> bool:
     """A cause that still shows without a place hides none that has one."""
-    return cause.stands_for(seen) and cause.signature != seen.rough_signature
+    return cause.stands_for(seen) and not cause.example.has(seen.rough)
 
 
 def needed_of_reproducer(cause: KnownCause) -> int:
@@ -238,10 +236,10 @@ class _EntryNight:
             for seen in observation.seen
             if cause.is_shown_by(seen, self._accept)
         ]
-        sightings = [one for one in sightings if one[0].signature == cause.signature] or sightings
+        sightings = [one for one in sightings if cause.example.has(one[0].cause)] or sightings
         sightings = [one for one in sightings if not one[0].is_accepted] or sightings
         # A rough signature becomes the first precise one. Any other is a cause of its own.
-        sightings = [one for one in sightings if one[0].signature == sightings[0][0].signature]
+        sightings = [one for one in sightings if one[0].cause == sightings[0][0].cause]
         problems = [one.problems.get(cause.signature, "") for one in self._observations]
         mark: Mark
         if sightings:
@@ -258,9 +256,9 @@ class _EntryNight:
     ) -> KnownCause:
         state = self._state_when_seen(cause, sightings[0][0])
         lines = [line for seen, _ in sightings for line in seen.accept_lines]
-        is_renamed = sightings[0][0].rough_signature == cause.signature
+        is_renamed = cause.example.has(sightings[0][0].rough)
         if is_renamed:
-            cause = replace(cause, former_signature=cause.signature)
+            cause = replace(cause, former=sightings[0][0].rough)
         if state in ("new", "back"):
             cause = replace(cause, search=Sample(), good_commit=self.good_commit)
         elif cause.state != "fixed" and not is_renamed:
@@ -282,9 +280,11 @@ class _EntryNight:
             state=state,
             example=replace(
                 cause.example,
+                cause=seen.cause,
                 signature=seen.signature,
+                is_from_text=seen.is_from_text,
                 is_rough=seen.is_rough,
-                rough_signature=seen.rough_signature,
+                rough=seen.rough,
                 accept_lines=_distinct(lines),
             ),
             last_seen=self._moment(last),

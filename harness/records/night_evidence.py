@@ -11,8 +11,12 @@ from pathlib import PurePosixPath
 from typing import Any
 
 import msgspec
+from msgspec.structs import force_setattr
 
+from harness.checkers.old_causes import cause_from_entry, cause_from_words
+from harness.checkers.signature import NOT_STORED, Cause
 from harness.checkers.traits import Promise
+from harness.records.crash_causes import CAUSE_KINDS
 
 
 class Commit(msgspec.Struct, frozen=True):
@@ -54,7 +58,11 @@ class Program(msgspec.Struct, frozen=True):
 class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
     """A cause that runs have shown. `run` is the folder of the first, relative to the store."""
 
-    signature: str
+    cause: Cause = NOT_STORED
+    signature: str = ""
+    """`cause` in words, which is all that earlier releases stored."""
+    is_from_text: bool = False
+    """Whether `cause` was read from these words."""
     what: str = ""
     """The finding, with the program's own line if it has one."""
     run: str = ""
@@ -69,8 +77,24 @@ class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
     """How many of the runs of `Observation.search` had it."""
     is_rough: bool = False
     """Whether its signature may lack its message, see `harness.records.old_nights`."""
-    rough_signature: str = ""
+    rough: Cause | None = None
     """What earlier releases called it, if that differs; see `harness.checkers.signature`."""
+
+    def __post_init__(self) -> None:
+        if self.cause == NOT_STORED:
+            cause = cause_from_words(self.signature)
+            if cause.checker in CAUSE_KINDS and not self.world:
+                cause = cause_from_entry(self.signature)
+            force_setattr(self, "cause", cause)
+            force_setattr(self, "is_from_text", True)
+        elif not self.is_from_text:
+            force_setattr(self, "signature", self.cause.words)
+
+    def has(self, cause: Cause | None) -> bool:
+        """Return whether this is `cause`. A text does not always tell where its parts end."""
+        if cause and self.is_from_text:
+            return cause == self.cause or cause.words == self.signature
+        return cause == self.cause
 
     @property
     def can_run(self) -> bool:

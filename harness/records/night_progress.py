@@ -13,7 +13,7 @@ import msgspec
 
 from harness.checkers.checker import Valid, verdict_word
 from harness.checkers.finding_order import summary as summary_of
-from harness.checkers.invariant_names import named_cause
+from harness.records.cause_groups import signature_of
 from harness.records.failure_cause import signatures_of
 from harness.records.night_plan import Step
 from harness.run_result import Summary
@@ -169,7 +169,7 @@ def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLi
     """
     summary = Summary.of(summary)
     evidence = summary.evidence
-    of_search = [named_cause(group["cause"]) for group in summary.causes if group["valid"] is False]
+    of_search = [signature_of(group).words for group in summary.causes if group["valid"] is False]
     causes = [*dict.fromkeys([*signatures_of(summary), *of_search])]
     count = len(latencies_ns)
     words = f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else ""

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import summary
-from harness.checkers.signature import cause_in
+from harness.checkers.signature import Cause, cause_in
 from harness.checkers.stored_traits import stored_traits
 from harness.records.crash_causes import Exploration
 from harness.records.night_evidence import SeenCause
@@ -66,11 +66,11 @@ def shrunk_for(run: RunFolder, signature: str) -> RunFolder | None:
     return shrunk if shrunk.report.exists() else None
 
 
-def seen_in(run: RunFolder, signature: str) -> SeenCause:
-    """Return the cause with `signature` as the stored `run` shows it."""
+def seen_in(run: RunFolder, cause: Cause) -> SeenCause:
+    """Return `cause` as the stored `run` shows it."""
     results = run.read_results()
-    found = finding_with(signature, results)
-    seen = SeenCause(signature=signature, run=name_in_store(run.path), world=results.world)
+    found = finding_with(cause.words, results)
+    seen = SeenCause(cause=cause, run=name_in_store(run.path), world=results.world)
     if found is None:
         return seen
     traits = stored_traits(found.checker, results.checkers.get(found.checker, {}))
@@ -81,8 +81,8 @@ def seen_in_exploration(found: Exploration) -> tuple[SeenCause, ...]:
     """Return the causes of an exploration. Their signatures are the lines that accept them."""
     return tuple(
         SeenCause(
-            signature=cause.entry,
-            rough_signature=cause.entry_without_place,
+            cause=cause.signature,
+            rough=cause.rough,
             what=f"{cause.kind}: {cause.symptom}",
             run="/".join(Path(cause.image).parts[-3:]),
             is_accepted=cause.accepted,

@@ -15,10 +15,10 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from harness.checkers.invariant_names import named_cause
+from harness.checkers.old_causes import cause_from_stored
 from harness.errors import HarnessError
 from harness.records.crash_causes import Exploration
-from harness.records.failure_cause import signatures_of
+from harness.records.failure_cause import causes_of
 from harness.records.night_evidence import Observation, Program, Sample, SeenCause
 from harness.records.night_folder import NightFolder
 from harness.records.night_progress import RunLine
@@ -75,15 +75,15 @@ def _observation(night: NightFolder, entry: Mapping[str, Any], line: RunLine) ->
 
 def _causes_of_search(night: NightFolder, shown: RunFolder) -> list[SeenCause]:
     results = shown.read_results()
-    seen = {signature: seen_in(shown, signature) for signature in signatures_of(results)}
+    seen = {one.signature.words: seen_in(shown, one.signature) for one in causes_of(results)}
     # The groups as they were stored: one that has neither a run nor a verdict adds no cause.
     for group in results.search.get("causes", ()) if results.search else ():
         run = _stored(night, Path(group["run"]))
         if run.results.exists() and group["run"]:
-            for signature in signatures_of(run.read_results()):
-                seen.setdefault(signature, seen_in(run, signature))
+            for one in causes_of(run.read_results()):
+                seen.setdefault(one.signature.words, seen_in(run, one.signature))
         elif group.get("valid") is False:
-            signature = named_cause(group["cause"])
+            signature = cause_from_stored(group["cause"]).words
             seen.setdefault(signature, SeenCause(signature=signature, world=results.world))
     return [*seen.values()]
 

@@ -14,7 +14,7 @@ import msgspec
 
 from cluster.backtraces import Crash
 from cluster.systems.system import Node, System
-from cluster.telling_line import is_error, without_particulars
+from cluster.telling_line import is_error, signed_message, without_particulars
 from cluster.worlds.disks.crash_images.image_files import write_image
 from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.disks.recording.operations import Recording
@@ -27,7 +27,7 @@ from cluster.worlds.log_tail import failure_in, log_tail
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
 from cluster.worlds.system.programs import command_of, find_program
-from commands.campaign.explore.symptom import Symptom, message_for, shortened
+from commands.campaign.explore.symptom import Symptom, shortened
 from harness.errors import UserMistake
 
 LARGE_BYTES = 9000
@@ -133,12 +133,13 @@ class SingleNode:
         reasons = [problem, line] if self._host.is_running else [line or problem]
         reasons, nodes = [*filter(None, reasons)], [self._node.name]
         rough = "; ".join(without_particulars(one, nodes) for one in reasons)
-        messages = (message_for(one, crash if one == line else None, nodes) for one in reasons)
-        return self._symptom(f"{what}: {_with_log(problem, line)}", "; ".join(messages), rough)
+        error, place = crash or (line, "")
+        errors = (signed_message(error if one == line else one, nodes) for one in reasons)
+        symptom = self._symptom(f"{what}: {_with_log(problem, line)}", "; ".join(errors))
+        return msgspec.structs.replace(symptom, rough_message=rough, place=place)
 
-    def _symptom(self, words: str, message: str, rough_message: str = "") -> Symptom:
-        log = log_tail(self._host.log, self._log_start)
-        return Symptom(words, message, log=log, rough_message=rough_message)
+    def _symptom(self, words: str, error: str) -> Symptom:
+        return Symptom(words, error, log=log_tail(self._host.log, self._log_start))
 
     def _failure(self) -> tuple[str, Crash | None]:
         line, crash = failure_in(self._host.log, self._log_start)

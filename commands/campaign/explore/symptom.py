@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
 import msgspec
 
-from cluster.backtraces import Crash
-from cluster.telling_line import signed_message
-from harness.checkers.signature import with_place
+from harness.checkers.signature import EXPLORE, Cause, with_place
 
 LINE_MAX = 300
 """Characters of a quoted line of a log."""
@@ -20,19 +16,25 @@ class Symptom(msgspec.Struct, frozen=True):
     """
 
     words: str
-    message: str
+    error: str
     hang_s: float = 0.0
     """How long a check that did not end was waited for."""
     log: str = ""
     """The end of a node's log. A check's log is made again when its image is stored."""
     rough_message: str = ""
     """The message by the telling line alone, which entries of earlier releases have."""
+    place: str = ""
+    """The function in which `error` arose, if a backtrace tells it."""
 
+    @property
+    def message(self) -> str:
+        """The error with its place."""
+        return with_place(self.error, self.place)
 
-def message_for(line: str, crash: Crash | None, nodes: Collection[str] = ()) -> str:
-    """Return the message of a failure with this telling `line`, and the `crash` behind it."""
-    error, place = crash or (line, "")
-    return with_place(signed_message(error, nodes), place)
+    @property
+    def cause(self) -> Cause:
+        """Its part of a signature. The crash is added when all causes are known."""
+        return Cause(EXPLORE, "", message=self.error, place=self.place)
 
 
 def shortened(line: str) -> str:

@@ -16,6 +16,7 @@ from commands.campaign.run.places import prepared_image_ids
 from commands.campaign.search.run_record import COUNTED, TRIAL, RunRecord
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.run.crash_facts import struck_kinds
+from harness.checkers.signature import Cause
 from harness.code_version import environment
 from harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
 from harness.records.night_memory import read_observation
@@ -31,8 +32,8 @@ def causes_in(record: RunRecord) -> list[SeenCause]:
         return []
     return [
         SeenCause(
-            signature=one.signature.words if one.signature else one.cause,
-            rough_signature=one.rough.words if one.rough else "",
+            cause=one.signature,
+            rough=one.rough,
             is_accepted=one.is_accepted,
             accept_lines=() if one.of_dependency else (one.entry,),
         )
@@ -67,9 +68,9 @@ class Observer:
         self.problems: dict[str, str] = {}
         # What an interrupted attempt has seen stays seen.
         earlier = read_observation(file) if file.exists() else Observation(entry=step.name)
-        self._seen = {(one.signature, one.is_accepted): one for one in earlier.seen}
+        self._seen = {(one.cause, one.is_accepted): one for one in earlier.seen}
         self._parts = dict(earlier.program.parts)
-        self._hits: Counter[tuple[str, bool]] = Counter()
+        self._hits: Counter[tuple[Cause, bool]] = Counter()
         budget_s = step.budget_s if step.kind == "search" else 0.0
         self._search = Sample(source=_settings(step, scenario), budget_s=budget_s)
         if subject_of(scenario.system).quick_seeds:  # such runs are not stored if they pass
@@ -86,18 +87,18 @@ class Observer:
         if record.state == COUNTED:
             clean = is_clean(record) and bool(struck_kinds(record.facts))
             self._search = with_run(self._search, record.seed, is_hit=False, is_clean=clean)
-            self._hits.update({(one.signature, one.is_accepted) for one in causes})
+            self._hits.update({(one.cause, one.is_accepted) for one in causes})
         for seen in causes:
             self.add_cause(seen, record.run)
 
     def add_cause(self, seen: SeenCause, run: str) -> None:
         """Note a cause of the run in the folder `run`, which is empty if it was not stored."""
-        key = (seen.signature, seen.is_accepted)
+        key = (seen.cause, seen.is_accepted)
         kept = self._seen.get(key, replace(seen, world=self._scenario.world))
         lines = tuple(dict.fromkeys([*kept.accept_lines, *seen.accept_lines]))
         if not kept.run and self.add_program(run):
-            kept = seen_in(RunFolder(Path(run)), seen.signature)
-            kept = replace(kept, rough_signature=seen.rough_signature)
+            kept = seen_in(RunFolder(Path(run)), seen.cause)
+            kept = replace(kept, rough=seen.rough)
         kept = replace(kept, is_accepted=seen.is_accepted, accept_lines=lines)
         if self._seen.get(key) != kept:
             self._seen[key] = kept
@@ -105,7 +106,7 @@ class Observer:
 
     def has_run_of(self, seen: SeenCause) -> bool:
         """Return whether a stored run with this cause was noted."""
-        return bool(self._seen.get((seen.signature, seen.is_accepted), seen).run)
+        return bool(self._seen.get((seen.cause, seen.is_accepted), seen).run)
 
     def add_program(self, run: str) -> bool:
         """Note what the run in the folder `run` has tested. Return whether it is stored."""

@@ -23,8 +23,8 @@ from commands.campaign.search.run_record import COUNTED, NOT_STARTED, RunRecord
 from commands.campaign.search.runner import Order, Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare
-from harness.checkers.invariant_names import named_cause
 from harness.checkers.run.crash_facts import has_struck_alike
+from harness.checkers.signature import Cause
 from harness.errors import HarnessError, RunFailed, UserMistake
 from harness.records.failure_cause import causes_of, fails_for
 from harness.records.night_causes import KnownCause, needed_of_reproducer
@@ -149,7 +149,9 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             self.observer.reproduced[cause.signature] = sample
             yield record
         if sample.runs and not (is_seen or sample.clean):
-            reason = named_cause(record.cause) or "a fault did not strike, or no data was read back"
+            reason = "a fault did not strike, or no data was read back"
+            if record.causes:
+                reason = record.causes[0].words
             self.observer.problems[cause.signature] = f"{sample.runs} runs proved nothing: {reason}"
 
     def _stored_run(self, cause: KnownCause) -> RunFolder:
@@ -189,7 +191,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         if record.state == NOT_STARTED:
             raise RunFailed(record.what)
         self.observer.add_program(record.run)
-        causes = [one for one in causes_in(record) if one.signature not in _unfounded(record)]
+        causes = [one for one in causes_in(record) if one.cause not in _unfounded(record)]
         is_kept = any(self._is_news(one) and not self.observer.has_run_of(one) for one in causes)
         for seen in causes:
             self.observer.add_cause(seen, record.run if is_kept else "")
@@ -205,7 +207,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
     def _is_news(self, seen: SeenCause) -> bool:
         """Return whether no stored run shows `seen` on today's program, so that its run stays."""
         return not any(
-            cause.signature == seen.signature
+            cause.example.has(seen.cause)
             and cause.state != "fixed"
             and not self.observer.program.differs_from(cause.program)
             and (seen.is_accepted or not cause.example.is_accepted)
@@ -213,11 +215,11 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def _unfounded(record: RunRecord) -> list[str]:
+def _unfounded(record: RunRecord) -> list[Cause]:
     """Return the causes that a run has only because shrinking left its last operations out."""
     if record.valid is not False or not record.run:
         return []
     run = RunFolder(Path(record.run))
     results, history = run.read_results(), run.read_history().operations
     causes = causes_of(results)
-    return [cause.signature.words for cause in causes if not fails_for(cause, results, history)]
+    return [cause.signature for cause in causes if not fails_for(cause, results, history)]

@@ -24,7 +24,8 @@ from commands.campaign.search.run_record import (
 from harness.checkers.acceptance import Sighting
 from harness.checkers.checker import verdict_word
 from harness.checkers.run import cut_off
-from harness.records.cause_groups import Group, grouped, with_entries
+from harness.checkers.signature import Cause
+from harness.records.cause_groups import Group, group_of_one, merged, with_entries
 
 OUTCOMES: Final = ("valid", "invalid", "unknown", "not_started", "cut_off")
 _WITHOUT_VERDICT: Final = {CUT_OFF: "cut_off", UNCHECKED: "cut_off", NOT_STARTED: "not_started"}
@@ -42,6 +43,8 @@ class RunGroup(msgspec.Struct, frozen=True):
     seed: int
     run: str
     what: str
+    signature: Cause | None
+    """What `cause` is the text of."""
 
 
 def outcome_of(record: RunRecord) -> str:
@@ -62,18 +65,18 @@ def accounts_of(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> dict
 def causes_in(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> list[Group]:
     """Return every cause of every seed, and of the findings among the other runs."""
     of_seeds = _by_cause(seeds)
-    known = {group.cause for group in of_seeds}
+    known = {group.signature for group in of_seeds}
     # A late run adds to no count, which would then depend on the number of workers.
     late = _by_cause(record for record in others if record.is_finding)
-    groups = [*of_seeds, *(group for group in late if group.cause not in known)]
+    groups = [*of_seeds, *(group for group in late if group.signature not in known)]
     return with_entries(groups, _sightings([*seeds, *others], accepted=False))
 
 
 def accepted_in(records: Sequence[RunRecord]) -> list[Group]:
     """Return the accepted causes of these runs, each with a run that was kept."""
     records = [one for one in records if one.state != LATE]
-    groups = grouped(
-        msgspec.structs.replace(one, cause=cause, valid=False)
+    groups = merged(
+        group_of_one(cause, one.seed, one.run)
         for one in sorted(records, key=lambda one: not one.run)
         for cause in one.accepted_causes
     )
@@ -86,12 +89,14 @@ def _sightings(records: Iterable[RunRecord], *, accepted: bool) -> list[Sighting
 
 
 def _by_cause(records: Iterable[RunRecord]) -> list[Group]:
-    return grouped(
-        msgspec.structs.replace(one, cause=cause) for one in records for cause in one.causes
+    return merged(
+        group_of_one(cause, one.seed, one.run, valid=one.valid)
+        for one in records
+        for cause in one.causes
     )
 
 
-def group_of(record: RunRecord) -> tuple[str, ...]:
+def group_of(record: RunRecord) -> tuple[str | Cause, ...]:
     """Return what runs besides the seeds must share to be one group."""
     what = record.what if record.state in (TRIAL, CUT_OFF) else ""
     return record.state, outcome_of(record), what, *record.causes
@@ -99,14 +104,15 @@ def group_of(record: RunRecord) -> tuple[str, ...]:
 
 def _groups(records: Iterable[RunRecord]) -> list[RunGroup]:
     """Return the groups of these runs, in the order in which they came."""
-    groups: dict[tuple[str, ...], list[RunRecord]] = {}
+    groups: dict[tuple[str | Cause, ...], list[RunRecord]] = {}
     for record in records:
         groups.setdefault(group_of(record), []).append(record)
     found = []
     for runs in groups.values():
         one = next((record for record in runs if record.run), runs[0])
+        outcome, cause = outcome_of(one), next(iter(one.causes), None)
         found.append(
-            RunGroup(one.state, outcome_of(one), one.cause, len(runs), one.seed, one.run, one.what)
+            RunGroup(one.state, outcome, one.cause, len(runs), one.seed, one.run, one.what, cause)
         )
     return found
 

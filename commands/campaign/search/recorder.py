@@ -29,7 +29,7 @@ from commands.campaign.search.run_record import (
 from commands.campaign.search.runner import Runner
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
-from harness.checkers.invariant_names import named_cause
+from harness.checkers.signature import Cause
 from harness.records.cause_groups import CAUSES_KEPT_MAX
 
 
@@ -59,9 +59,9 @@ class Recorder:
         self.valid_example: RunRecord | None = None
         self.announced = {cause for one in earlier if one.is_failure for cause in one.causes}
         self._announced_runs: set[str] = set()
-        self._kept_causes: dict[tuple[Valid, bool], set[str]] = defaultdict(set)
-        self._kept_accepted: set[str] = set()
-        self._kept_groups: set[tuple[str, ...]] = set()
+        self._kept_causes: dict[tuple[Valid, bool], set[Cause]] = defaultdict(set)
+        self._kept_accepted: set[Cause] = set()
+        self._kept_groups: set[tuple[str | Cause, ...]] = set()
         self._valid_runs: dict[Path | None, str] = {}
         for record in earlier:
             self._add(record)
@@ -77,7 +77,7 @@ class Recorder:
         self._announced_runs.add(run)
         if self._runner.store:
             self._runner.store.point_latest_at(Path(run))
-        causes = "; ".join(map(named_cause, record.causes))
+        causes = "; ".join(cause.words for cause in record.causes)
         self._say(f"seed {record.seed} is invalid: {causes}; kept: {run}")
         return failure.with_record(run=run)
 
@@ -182,7 +182,7 @@ class Recorder:
         self._valid_runs[key] = "" if must_stay else record.run
         return older
 
-    def _causes_like(self, record: RunRecord) -> set[str]:
+    def _causes_like(self, record: RunRecord) -> set[Cause]:
         # Harmless causes must not count towards the limit for those that decide the verdict.
         return self._kept_causes[record.valid, record.is_finding]
 
@@ -197,5 +197,5 @@ class Recorder:
         return (record.how == "fresh", *self._searching.exercised(record.facts))
 
 
-def _has_new_cause(record: RunRecord, known: set[str]) -> bool:
+def _has_new_cause(record: RunRecord, known: set[Cause]) -> bool:
     return not known.issuperset(record.causes) and len(known) < CAUSES_KEPT_MAX

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Any, Final, Literal
 
 import msgspec
+from msgspec.structs import force_setattr
 
 from cluster.old_fields import OldFields
 from commands.campaign.search.attempt import Attempt, How
@@ -15,9 +16,11 @@ from commands.campaign.search.joint_workloads import is_excused
 from harness.checkers.acceptance import Sighting
 from harness.checkers.checker import Valid
 from harness.checkers.finding_order import summary
+from harness.checkers.old_causes import cause_from_stored
 from harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
+from harness.checkers.signature import Cause
 from harness.generator import SECOND_NS
-from harness.records.cause_groups import cause_texts
+from harness.records.cause_groups import signatures_in
 from harness.records.coverage import Cell
 from harness.run_result import RunResult
 
@@ -38,7 +41,7 @@ CUT_OFF: Final = "cut off"
 UNCHECKED: Final = "unchecked"
 """The search ended first, and had no time to check its history."""
 
-_CUT_CAUSE: Final = f"{BUDGET}: unknown"
+_CUT_CAUSE: Final = Cause(BUDGET, "unknown")
 
 
 class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -78,16 +81,23 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     is_complete: bool = False
     is_masked: bool = False
     """See `RunResult` for these three."""
+    causes: tuple[Cause, ...] = ()
+    """Those that are not accepted, the main one first. `cause` and `further_causes` are their
+    texts, which is all that earlier releases stored.
+    """
+
+    def __post_init__(self) -> None:
+        if self.causes:
+            force_setattr(self, "cause", self.causes[0].stored)
+            force_setattr(self, "further_causes", tuple(one.stored for one in self.causes[1:]))
+        elif self.cause:
+            texts = (self.cause, *self.further_causes)
+            force_setattr(self, "causes", tuple(map(cause_from_stored, texts)))
 
     @property
-    def accepted_causes(self) -> tuple[str, ...]:
+    def accepted_causes(self) -> tuple[Cause, ...]:
         """The signatures of its accepted causes."""
-        return tuple(dict.fromkeys(one.cause for one in self.sightings if one.is_accepted))
-
-    @property
-    def causes(self) -> tuple[str, ...]:
-        """Its causes that are not accepted, the main one first."""
-        return (self.cause, *self.further_causes) if self.cause else ()
+        return tuple(dict.fromkeys(one.signature for one in self.sightings if one.is_accepted))
 
     @property
     def is_judged(self) -> bool:
@@ -132,7 +142,7 @@ def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptRes
         state = CUT_OFF
     elif attempt.is_trial and (not is_finding or is_excused(results)):
         state = TRIAL
-    causes = [_CUT_CAUSE] if state == CUT_OFF else cause_texts(results)
+    causes = [_CUT_CAUSE] if state == CUT_OFF else signatures_in(results)
     record = RunRecord(
         seed=attempt.scenario.seed,
         valid=results.valid,
@@ -140,8 +150,7 @@ def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptRes
         facts=results.facts,
         cpu_s=0.0,
         how=attempt.how,
-        cause=causes[0] if causes else "",
-        further_causes=tuple(causes[1:]),
+        causes=tuple(causes),
         run=run,
         longer=attempt.is_second_try,
         state=state,
@@ -171,6 +180,6 @@ def _trial_words(results: RunResult) -> str:
 
 def without_results(attempt: Attempt, state: State, what: str, run: str = "") -> AttemptResult:
     """Return the result of a run that was never judged; the folder `run` has what it left."""
-    seed, cause = attempt.scenario.seed, _CUT_CAUSE if state == UNCHECKED else ""
-    record = RunRecord(seed, "unknown", "", {}, 0.0, cause=cause, run=run, state=state, what=what)
+    seed, causes = attempt.scenario.seed, (_CUT_CAUSE,) if state == UNCHECKED else ()
+    record = RunRecord(seed, "unknown", "", {}, 0.0, causes=causes, run=run, state=state, what=what)
     return AttemptResult(attempt, record, [], {})

@@ -42,6 +42,7 @@ from commands.campaign.search.run_record import (
 from commands.campaign.search.steering import PLAN_STREAMS
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import run_seed
+from harness.checkers.signature import Cause
 from harness.errors import RunFailed
 from harness.records.coverage import cells_of
 from harness.run_result import Summary
@@ -62,7 +63,7 @@ class Order(msgspec.Struct, frozen=True):
     cut_s: float = inf
     give_up_s: float = inf
     is_checked: bool = False
-    known_causes: frozenset[str] = frozenset()
+    known_causes: frozenset[Cause] = frozenset()
 
 
 class Runner(msgspec.Struct, frozen=True):

@@ -30,7 +30,7 @@ from commands.campaign.search.run_record import result_of
 from commands.cli import search as command
 from harness.checkers.run.shared_data import DISTURBED
 from harness.errors import RunFailed
-from harness.records.cause_groups import cause_texts
+from harness.records.cause_groups import signatures_in
 from harness.run_result import RunResult
 from harness.scenario import Scenario
 from harness.store import Store, open_run
@@ -158,6 +158,10 @@ class Script(Executor):
             runs = [line.rpartition("kept: ")[2] for line in self.said if cause in line]
             if not runs or not all(cause in causes_at(run) for run in runs):
                 pytest.fail(f"{cause} was not announced")  # the loop would catch an assertion
+
+
+def cause_texts(found):
+    return [one.stored for one in signatures_in(found)]
 
 
 def causes_at(run: str) -> list[str]:

@@ -11,7 +11,8 @@ import pytest
 from cluster.worlds.linux.archives import unpack
 from harness.checkers.evidence import finding
 from harness.checkers.finding_order import summary
-from harness.checkers.invariant_names import NAMES, named_cause
+from harness.checkers.invariant_names import NAMES
+from harness.checkers.old_causes import cause_from_stored
 from harness.records.cause_groups import cause_of
 from harness.records.failure_cause import main_cause
 from harness.store import Store
@@ -49,7 +50,7 @@ def test_a_finding_is_stored_by_code_and_shown_by_name(given: str) -> None:
 @pytest.mark.parametrize("cause", ["isolation: G1c", "raft: log matching", "set, stimuli: unknown"])
 def test_a_cause_without_a_code_is_shown_as_it_is(cause: str) -> None:
     """Only codes are replaced."""
-    assert named_cause(cause) == cause
+    assert cause_from_stored(cause).words == cause
 
 
 def test_a_durable_write_is_shown_in_words_and_values_are_left_alone() -> None:

@@ -4,8 +4,9 @@ import io
 import json
 import traceback
 
+import msgspec
 import pytest
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from cluster.backtraces import Crash, crash_behind
 from cluster.systems.system import System
@@ -20,6 +21,7 @@ from harness.checkers.checker import Run
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.rejoin import Rejoin
 from harness.checkers.run.unexpected_exits import UnexpectedExits
+from harness.checkers.signature import EXPLORE, Cause
 from harness.history.operation import NEMESIS, Operation
 from harness.records.crash_causes import REORDERED, CrashCause
 from harness.records.failure_cause import findings_of, main_cause, signatures_of
@@ -152,6 +154,7 @@ def test_explore_tells_roots_apart_and_renews_an_older_entry(tmp_path):
     symptom = Ending(1, log_of(passes_on), 1.0).symptom
     cause = CrashCause(kind=REORDERED, symptom="", story=[], advice="", entry="reordered: log")
     cause.message, cause.rough_message = symptom.message, symptom.rough_message
+    cause.signature = symptom.cause
     complete_entries([cause])
     file = tmp_path / "known.txt"
     file.write_text("reordered: log; message: RuntimeError: no store\n")
@@ -163,14 +166,53 @@ def test_explore_tells_roots_apart_and_renews_an_older_entry(tmp_path):
     assert cause.entry.endswith(", in read_index")
 
 
+PANIC = Cause("errors", "L1", message="panic: no row")
+FIELDS = {
+    ROUGH: {"signature": ROUGH},
+    IN_PAY: {"cause": replace(PANIC, place="main.pay"), "rough": PANIC},
+    IN_SHIP: {"cause": replace(PANIC, place="main.ship"), "rough": PANIC},
+}
+
+
+@pytest.mark.parametrize(
+    "cause",
+    [
+        PANIC,
+        Cause("mine: two", "sums (of all)", message="off (by N), after a while"),
+        Cause("mine", "replicas-agree"),
+        Cause(EXPLORE, "reordered: write (log) (2)", message="KeyError: 'a'"),
+    ],
+)
+def test_a_cause_that_was_stored_as_text_is_the_typed_one_of_the_next_night(cause):
+    """That holds even if the text does not tell where its parts end."""
+    memory = Memory()
+    for night, stored in enumerate([{"signature": cause.words}, {"cause": asdict(cause)}]):
+        tonight = msgspec.convert({"entry": "shop", "seen": [stored]}, Observation)
+        memory = after_night(memory, str(night), {"shop": "valid"}, [tonight])
+        memory = msgspec.json.decode(msgspec.json.encode(memory), type=Memory)
+
+    assert [(one.example.cause, one.state) for one in memory.causes] == [(cause, "open")]
+
+
+def test_an_older_entry_of_explore_accepts_its_cause_in_a_night_that_misses_it():
+    """Without the entry it is open."""
+    rough = Cause(EXPLORE, "reordered: log", message="no store")
+    cause = replace(rough, place="read_index")
+    seen = SeenCause(cause=cause, rough=rough, is_accepted=True, accept_lines=(cause.words,))
+    memory = after_night(Memory(), "1", {}, [Observation(entry="shop", seen=(seen,))])
+
+    for accept, state in [((rough.words,), "accepted"), ((), "open")]:
+        later = after_night(memory, "2", {}, [Observation(entry="shop", accept=accept)])
+        assert [one.state for one in later.causes] == [state]
+
+
 def states_after(*nights, accept=()):
     """Each night is the version of the program, and the signatures that it has shown."""
     memory = Memory()
     for number, (version, *signatures) in enumerate(nights):
         seen = tuple(
             SeenCause(
-                signature=one,
-                rough_signature="" if one == ROUGH else ROUGH,
+                **FIELDS[one],
                 world="sim",
                 accept_lines=(one,),
                 is_accepted=bool(accept),

@@ -14,7 +14,7 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, capped, finding
 from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, Operation
-from harness.records.cause_groups import cause_texts
+from harness.records.cause_groups import signatures_in
 from harness.records.failure_cause import Cause, causes_of, fails_for, other_causes
 from harness.runner.timeouts import RecoveryLimits
 from harness.verdict import judge, results
@@ -33,6 +33,10 @@ class Finds:
     def check(self, run):
         found = finding(self.name, "rule", "it broke", time_ns=END_NS, **self.fields)
         return Verdict(valid=False, evidence=[found])
+
+
+def cause_texts(found):
+    return [one.stored for one in signatures_in(found)]
 
 
 def lives(*endings, node="n1", exit_code=1):

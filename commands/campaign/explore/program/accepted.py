@@ -11,11 +11,11 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
+from harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause
 from harness.records.accept_file import AcceptFile, entry_in
 from harness.records.crash_causes import CAUSE_KINDS, KINDS_OF_A_CRASH, CrashCause
 
 _HEAD = "# Known causes, which do not fail `reprise explore --accept`."
-_BEFORE_MESSAGE = "; message: "
 
 
 class Accepted:
@@ -29,11 +29,11 @@ class Accepted:
     @property
     def has_rough_entries(self) -> bool:
         """Whether an entry accepts any message."""
-        return any(_BEFORE_MESSAGE not in entry for entry in self._content.entries)
+        return any(BEFORE_MESSAGE not in entry for entry in self._content.entries)
 
     def lacks_places(self, causes: Sequence[CrashCause]) -> bool:
         """Return whether an entry accepts the error of one of `causes` from any function."""
-        return any(cause.entry_without_place in self._content.entries for cause in causes)
+        return any(one.rough.words in self._content.entries for one in causes if one.rough)
 
     def mark(self, causes: Sequence[CrashCause], *, complete: bool) -> list[str]:
         """Mark the `causes` that are accepted, and return the entries that none of them has.
@@ -71,9 +71,11 @@ def complete_entries(causes: Sequence[CrashCause]) -> None:
     for cause in causes:
         if cause.rough_message not in ("", cause.message):
             crash = placeless(cause.entry, cause.lines, cause.rough_message)
-            cause.entry_without_place = f"{crash}{_BEFORE_MESSAGE}{_writable(cause.rough_message)}"
+            cause.rough = Cause(EXPLORE, crash, message=_writable(cause.rough_message))
         crash = precise(cause.entry, cause.lines, cause.message)
-        cause.entry = f"{crash}{_BEFORE_MESSAGE}{_writable(cause.message)}"
+        error, place = _writable(cause.signature.message), _writable(cause.signature.place)
+        cause.signature = Cause(EXPLORE, crash, message=error, place=place)
+        cause.entry = cause.signature.words
         cause.rough_entries = {
             rough(entry, lines, ""): lines for entry, lines in cause.rough_entries.items()
         }
@@ -81,9 +83,9 @@ def complete_entries(causes: Sequence[CrashCause]) -> None:
 
 def one_for_each_entry(causes: Sequence[CrashCause]) -> list[CrashCause]:
     """Merge a cause that was met before the first output into the same one after it."""
-    merged: dict[str, CrashCause] = {}
+    merged: dict[Cause, CrashCause] = {}
     for cause in sorted(causes, key=lambda one: one.before_first_output):
-        if (kept := merged.setdefault(cause.entry, cause)) is not cause:
+        if (kept := merged.setdefault(cause.signature, cause)) is not cause:
             kept.failures += cause.failures
             kept.rough_entries |= cause.rough_entries
             kept.found_after_s = min(kept.found_after_s, cause.found_after_s)
@@ -109,7 +111,8 @@ def _numbering(
 def _covers(entry: str, cause: CrashCause) -> bool:
     kind, _, crash = entry.partition(": ")
     rough = crash if kind in KINDS_OF_A_CRASH else entry
-    return entry in (cause.entry, cause.entry_without_place) or rough in cause.rough_entries
+    with_message = [one.words for one in (cause.signature, cause.rough) if one]
+    return entry in with_message or rough in cause.rough_entries
 
 
 def _line_numbers(lines: Sequence[str]) -> tuple[int, ...]:

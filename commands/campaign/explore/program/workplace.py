@@ -23,7 +23,7 @@ import msgspec
 
 from cluster.backtraces import crash_behind
 from cluster.ledger import legible
-from cluster.telling_line import telling_line, without_particulars
+from cluster.telling_line import signed_message, telling_line, without_particulars
 from cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
 from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.disks.recording import stacks
@@ -38,7 +38,7 @@ from cluster.worlds.linux import abi, linux_calls
 from cluster.worlds.linux.orphans import adopt_orphans, kill_children
 from cluster.worlds.platforms import why_no_ptrace
 from commands.campaign.explore.program.steps import Commands, Forks, Step, become
-from commands.campaign.explore.symptom import Symptom, message_for, shortened
+from commands.campaign.explore.symptom import Symptom, shortened
 from harness.errors import UserMistake
 
 _PLAIN_PATH = re.compile(r"[\w./-]+", re.ASCII)
@@ -71,12 +71,12 @@ class Ending(msgspec.Struct, frozen=True):
         if not (rough := without_particulars(line)):
             return Symptom(how, how)
         words = shortened(line) if self.code > 0 else f"{how}: {shortened(line)}"
-        crash = crash_behind(line, self.log)
-        if crash and crash.error.startswith("AssertionError"):
-            crash = crash._replace(place="")  # that is the verdict of the check, and no crash
+        error, place = crash_behind(line, self.log) or (line, "")
+        if error.startswith("AssertionError"):
+            place = ""  # that is the verdict of the check, and no crash
         # Some checks tell their failures apart by exit codes alone.
         lead = "" if self.code == 1 else f"{how}: "
-        return Symptom(words, lead + message_for(line, crash), rough_message=lead + rough)
+        return Symptom(words, lead + signed_message(error), rough_message=lead + rough, place=place)
 
     @property
     def lacks_a_call(self) -> bool:
