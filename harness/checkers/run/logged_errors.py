@@ -76,7 +76,8 @@ def _with_crashes(trace: Sequence[Event]) -> Iterator[tuple[Logged, Crash | None
 
 def _tells_of(line: _Fields, fatal: _Fields) -> bool:
     """A logger and the runtime often both print an error, with more or fewer words around it."""
-    (_, place), (_, fatal_place) = error_and_place(line), error_and_place(fatal)
-    if place and fatal_place and place != fatal_place:
+    (error, place), (fatal_error, fatal_place) = error_and_place(line), error_and_place(fatal)
+    is_alike = place == fatal_place and (error in fatal_error or fatal_error in error)
+    if place and fatal_place and not is_alike:
         return False
     return line["message"] in fatal["message"] or fatal["message"] in line["message"]

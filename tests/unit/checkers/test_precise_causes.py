@@ -81,6 +81,16 @@ def test_a_panic_that_was_survived_does_not_hide_behind_the_fatal_one():
     assert signatures_of(judged(trace)) == [IN_PAY, IN_SHIP.replace("errors", "log")]
 
 
+def test_a_survived_error_with_another_root_does_not_hide_behind_the_fatal_one():
+    """Both have the same line and the same place."""
+    logged = Logged(at_ns=1, node="n1", incarnation=1, line="panic: no row")
+    trace = [*exit_in("pay"), backtrace_of(logged, Crash("bad index", "main.pay")), logged]
+
+    assert signatures_of(judged(trace, [IN_PAY])) == [
+        "log: no-unexpected-failure (bad index, in main.pay)"
+    ]
+
+
 def test_a_refusal_that_its_repair_does_not_cure_needs_an_entry_of_its_own():
     """One that is cured needs none, even if that takes two tries."""
     trace = [*exit_in("pay"), Repaired(at_ns=1, node="n1", incarnation=1), *exit_in("pay", 2)]
