@@ -67,6 +67,7 @@ _SHOWN_FIELDS: Final = frozenset(
         "is_consequence",
         "stays_down",
         "blocks_pass",
+        "hides",
         "never_succeeded",
         "node",
         "group",

@@ -49,6 +49,10 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     """Of a violation: what else its checker could not decide. If the violation is accepted, the run
     is unknown for this reason, and `blocks_pass` applies.
     """
+    hides: str = ""
+    """Why other causes with its rough signature could not show. This forbids a pass if it is
+    accepted and they are not.
+    """
 
     workload: str = ""
     """In a run of several workloads: the one that it is about."""

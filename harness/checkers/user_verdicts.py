@@ -28,6 +28,7 @@ _TYPES: Final[Mapping[str, Any]] = {
     "cycles": list[list[_Step]],
     # Only Reprise may excuse a finding.
     **dict.fromkeys(("is_accepted", "is_consequence")),
+    "hides": None,  # only the asserts of a promise do
     "rows": None,  # only replicas of the reference cluster have these
     **dict.fromkeys(("unsynced", "zeros"), list[str]),
 }

@@ -20,7 +20,7 @@ from harness.history.paired import NEVER, Paired, paired, shown
 from harness.history.promised import call_words, is_call, is_read
 from harness.history.values import frozen
 from harness.scenario import EVERYDAY_RULES, NEWEST_RULES
-from workloads.promise.asserts import name_of_assert
+from workloads.promise.asserts import name_of_assert, skips_asserts
 from workloads.promise.calls import CallLog, Moment, call_of
 from workloads.promise.definition import Definition
 from workloads.promise.parts import Rule
@@ -260,5 +260,10 @@ class _Judge:
         fields = shown(*answers) if answers else {}
         if statement := self._assert_of(breach):
             fields["signed_message"] = statement
+            if skips_asserts(breach.error):
+                fields["hides"] = (
+                    f"`{statement}` is accepted, and keeps other asserts of the rule {rule.name} "
+                    "from running; split the rule, so that this assert has one of its own"
+                )
         invariant = _words(rule).replace(" ", "-")
         self.evidence.append(finding(self._definition.name, invariant, what, **fields))

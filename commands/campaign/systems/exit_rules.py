@@ -34,7 +34,7 @@ def acceptance_of(system: System, scenario: Scenario) -> Acceptance:
         scenario.accept,
         weaknesses={"": system.known_weaknesses, **of_stores, **weaknesses},
         dependencies=frozenset(node for node in kinds if issubclass(kinds[node], Dependency)),
-        doubts_repairs=scenario.rules >= EVERYDAY_RULES,
+        is_narrow=scenario.rules >= EVERYDAY_RULES,
     )
 
 

@@ -95,6 +95,34 @@ def test_each_assert_of_a_rule_is_a_cause(run, moved):
     ]
 
 
+@pytest.mark.parametrize(
+    ("body", "entry", "valid"),
+    [
+        ("assert count < 0|assert count < -1", " (assert count < 0)", "unknown"),
+        ("assert count < 0|self.compare(count)", " (assert count < 0)", "unknown"),
+        ("for one in 1, 0:|  assert one|  assert count < 0", " (assert count < 0)", "unknown"),
+        ("assert count >= 0|assert count < 0", " (assert count < 0)", True),
+        ("for _ in self.possible(self.increment):|  assert count < 0", " (assert count < 0)", True),
+        ("if count < 0:|  assert count|else:|  assert count < 0", " (assert count < 0)", True),
+        ("assert count < 0|assert count < -1", "", True),
+    ],
+)
+def test_an_accepted_assert_that_hides_another_forbids_a_pass(run, body, entry, valid):
+    """An entry for the whole rule accepts the other too."""
+    rule = """
+    def compare(self, count):
+        assert count < -1
+    @always(count)
+    def is_small(self, count):
+        """ + body.replace("|", "\n        ")
+    result = results(run(COUNTER + rule, accept=(f"notes: is-small{entry}",)))
+
+    assert result.valid == valid
+    if valid is not True:
+        assert result.blocks_pass
+        assert "split the rule" in result.evidence[0]["what"]
+
+
 class LosesOneKey(Store):
     """At one node, and only when the load is over."""
 
