@@ -154,6 +154,7 @@ class _Renamed(_Moved):
 
     def exec_module(self, module: ModuleType) -> None:
         old = module.__name__
+        module.__file__ = __file__  # by its file, `reprise_child` tells our modules from a user's
         new = importlib.import_module(self.new)
         names = {name.partition(":")[2] for name in NAMES if name.startswith(f"{old}:")}
         public = getattr(new, "__all__", [name for name in vars(new) if not name.startswith("_")])

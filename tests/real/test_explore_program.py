@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import mmap
 import os
 import re
@@ -358,7 +359,10 @@ def test_a_check_that_hangs_has_failed(explore, monkeypatch):
 
 
 def test_without_namespaces_one_core_does_the_work(explore, monkeypatch):
-    """The verdict is the same, and says so."""
+    """The verdict is the same, and says so. A module under an old name is one of ours, so the
+    exploration keeps those that are loaded, with this patch.
+    """
+    importlib.import_module("harness.judges")
     monkeypatch.setattr(workers, "_can_be_private", lambda _: False)
 
     found = explore(*log_program())
