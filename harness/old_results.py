@@ -6,13 +6,15 @@ default, so an old run has no `sightings` even if it has causes. For the traits 
 `harness.checkers.stored_traits`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import asdict
 
 from harness.checkers.old_causes import cause_from_stored
+
+_Upgrades = Mapping[str, Callable[[Any], Any]]
 
 
 def _code_version(results: Mapping[str, Any]) -> str:
@@ -47,9 +49,12 @@ def _causes(summary: Mapping[str, Any]) -> list[dict[str, Any]]:
     return groups
 
 
-RESULT_UPGRADES: Final = {
+RESULT_UPGRADES: Final[_Upgrades] = {
     "code_version": _code_version,
     "workload_rules": _workload_rules,
     "accepted": partial(_groups, key="accepted"),
 }
-SUMMARY_UPGRADES: Final = {"causes": _causes, "set_aside": partial(_groups, key="set_aside")}
+SUMMARY_UPGRADES: Final[_Upgrades] = {
+    "causes": _causes,
+    "set_aside": partial(_groups, key="set_aside"),
+}
