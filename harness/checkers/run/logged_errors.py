@@ -5,7 +5,7 @@ disk was broken on purpose are expected, until it starts with a healed disk. So 
 which a node ends while another that it needs is away.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
 from cluster.backtraces import Crash
@@ -50,7 +50,7 @@ class LoggedErrors:
         excused = excused_exits(run.trace)
         dying: dict[_Process, _Fields] = {}
         previous: dict[_Process, _Fields] = {}
-        for one, own in lines:
+        for one, own in _completed(lines, last_words):
             process, what = (one.node, one.incarnation), f"{one.node} logged: {one.line}"
             earlier = previous.get(process)
             follows = earlier and follows_from(own["message"], earlier["message"])
@@ -72,6 +72,20 @@ def _with_crashes(trace: Sequence[Event]) -> Iterator[tuple[Logged, Crash | None
             waiting[one.node, one.incarnation] = Crash(one.error, one.place)
         elif isinstance(one, Logged):
             yield one, waiting.pop((one.node, one.incarnation), None)
+
+
+def _completed(
+    lines: Sequence[tuple[Logged, _Fields]], exited: Collection[_Process]
+) -> Iterator[tuple[Logged, _Fields]]:
+    """A kill may come between a line and its backtrace. The last line of a process that has not
+    `exited` by itself then gets the place that the same line has elsewhere in the run.
+    """
+    whole = {own["message"]: own for _, own in lines if "signed_place" in own}
+    last = {(one.node, one.incarnation): one for one, _ in lines}
+    for one, own in lines:
+        process = (one.node, one.incarnation)
+        is_cut = one is last[process] and process not in exited and "signed_place" not in own
+        yield one, whole.get(own["message"], own) if is_cut else own
 
 
 def _tells_of(line: _Fields, fatal: _Fields) -> bool:

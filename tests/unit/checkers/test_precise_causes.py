@@ -91,6 +91,16 @@ def test_a_survived_error_with_another_root_does_not_hide_behind_the_fatal_one()
     ]
 
 
+@pytest.mark.parametrize(("line", "causes"), [("panic: no row", 0), ("panic: no page", 1)])
+def test_a_panic_that_a_kill_cuts_short_is_no_further_cause(line, causes):
+    """One with other words is."""
+    whole = Logged(at_ns=1, node="n1", incarnation=1, line="panic: no row")
+    trace = [*exit_in("pay"), backtrace_of(whole, Crash(whole.line, "main.pay")), whole]
+    trace.append(replace(whole, incarnation=2, line=line))
+
+    assert sum(not one.is_accepted for one in judged(trace, [IN_PAY]).sightings) == causes
+
+
 def test_a_refusal_that_its_repair_does_not_cure_needs_an_entry_of_its_own():
     """One that is cured needs none, even if that takes two tries."""
     trace = [*exit_in("pay"), Repaired(at_ns=1, node="n1", incarnation=1), *exit_in("pay", 2)]
