@@ -9,7 +9,7 @@ import asyncio
 import json
 import logging
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any
 
 from cluster.systems.replies import decoding
@@ -164,7 +164,11 @@ class Client:
 
     def delete(self, key: str) -> None:
         """Remove `key`, if it exists."""
-        self._session.delete(f"/{key}", recursive=True)
+        from kazoo.exceptions import NoNodeError  # noqa: PLC0415 - an extra
+
+        # A recursive delete would first read, and do nothing if this server lacks the key so far.
+        with suppress(NoNodeError):
+            self._session.delete(f"/{key}")
 
     def add(self, element: int) -> int:
         """Add an element to the set."""
