@@ -168,7 +168,8 @@ class NodeProcesses(WallTimeline):
             # output as a protocol, as Maelstrom's does; then a missing flush is the node's bug.
             if not service.launcher(slot.node) and slot.container is None:
                 environment.setdefault("PYTHONUNBUFFERED", "1")
-            if self.asks_for_backtraces and "RUST_BACKTRACE" not in environment:
+            is_stated = slot.container is not None or "RUST_BACKTRACE" in environment
+            if self.asks_for_backtraces and not is_stated:
                 environment = _BACKTRACES | environment
             if service.assertions and VARIABLE not in environment:
                 environment[VARIABLE] = slot.expect_assertions()
