@@ -3,7 +3,7 @@ that is thin.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from harness.records.cause_groups import signature_of
@@ -61,13 +61,18 @@ def thin_phrase(thin: Mapping[str, Any]) -> str:
     return f"thin: no {missing} yet (--budget {thin['budget']} should do)"
 
 
+def states_among(services: Iterable[Mapping[str, str]]) -> list[str]:
+    """Return the states that the everyday faults of these services have, the best first."""
+    found = {state for faults in services for state in faults.values()}
+    return [one for one in ("tried", "in part", "not yet", "nothing to strike") if one in found]
+
+
 def everyday_phrase(faults: Mapping[str, str]) -> str:
     """Return ``kill, clean stop; not yet: long pause`` for the states of one service's faults."""
-    names = {
-        state: ", ".join(name for name in faults if faults[name] == state)
-        for state in ("tried", "in part", "not yet", "nothing to strike")
-    }
-    parts = (f"{state}: {listed}" for state, listed in names.items() if listed)
+    parts = (
+        f"{state}: {', '.join(name for name in faults if faults[name] == state)}"
+        for state in states_among([faults])
+    )
     return "; ".join(parts).removeprefix("tried: ")
 
 

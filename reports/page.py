@@ -25,7 +25,7 @@ from harness.history.shown import printable
 from harness.records.cause_groups import signature_of
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
-from reports.accounts import group_phrase, runs_phrase
+from reports.accounts import group_phrase, runs_phrase, states_among
 from reports.catalogue import halts_on_purpose
 from reports.clocks import clock_series
 from reports.columns import columns, rows
@@ -122,6 +122,7 @@ def render(data: ReportData) -> str:
         search=results.search,
         runs_phrase=runs_phrase,
         group_phrase=group_phrase,
+        states_among=states_among,
         seed=results.seed,
         totals=totals(results.search) if results.search else [],
         seeds_max=SEEDS_MAX,
