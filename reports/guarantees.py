@@ -21,6 +21,7 @@ _CRASHES: Final = (("kills", "kill", ""), ("power_losses", "power loss", "power 
 _FAULTS: Final = (
     *_CRASHES,
     ("faults/clean-stop", "clean stop", ""),
+    ("faults/kill-process", "kill of one process", "kills of one process"),
     ("crash_points_hit", "crash point", ""),
     ("faults/pause", "pause", ""),
     ("faults/cut", "partition", ""),

@@ -56,7 +56,9 @@ async def exit_after_kill(hosts, delay_s):
             return True
 
     world = SimulatedWorld(Follower(), ["n1"], hosts=hosts, folder=Path(RUN), name="sim")
-    world.exit_rules = SimpleNamespace(needs={}, asks_why=True, may_excuse=lambda *_: True)
+    world.exit_rules = SimpleNamespace(
+        needs={}, asks_why=True, may_excuse=lambda *_, was_struck: was_struck
+    )
 
     async def main():
         await world.up()

@@ -53,9 +53,12 @@ class ExitRules(Protocol):
     def is_disturbed(self, node: str, trace: Sequence[Event]) -> bool:
         """Return whether a fault is in force that may keep others from using `node`."""
 
-    def may_excuse(self, ending: Stopped, output: str, trace: Sequence[Event]) -> bool:
+    def may_excuse(
+        self, ending: Stopped, output: str, trace: Sequence[Event], *, was_struck: bool = False
+    ) -> bool:
         """Return whether a program with this `output` has chosen to end, and would be started
-        again outside of a test. `trace` includes its `ending`.
+        again outside of a test. `trace` includes its `ending`. One that `was_struck` by the kill of
+        a process is started again in any case, as after the kill of all.
         """
 
     def may_repair(self, ending: Stopped, trace: Sequence[Event]) -> bool:
@@ -119,7 +122,8 @@ class Recovery(Members):
             return
         missed = self._missed_by(slot)
         output = _last_output(slot) if missed and rules.asks_why else ""
-        if missed and rules.may_excuse(ending, output, self._trace):
+        was_struck = ending.node in missed
+        if missed and rules.may_excuse(ending, output, self._trace, was_struck=was_struck):
             slot.failed_starts = 0
             self._record(
                 ExitExcused(node=ending.node, incarnation=ending.incarnation, needed=missed[0])

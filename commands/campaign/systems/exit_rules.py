@@ -56,13 +56,17 @@ class RulesOfRun:
             if paired_faults.kind_of(fault.action) != "clock" and fault.action != "cut-clients"
         )
 
-    def may_excuse(self, ending: Stopped, output: str, trace: Sequence[Event]) -> bool:
+    def may_excuse(
+        self, ending: Stopped, output: str, trace: Sequence[Event], *, was_struck: bool = False
+    ) -> bool:
         """See `ExitRules`."""
         if signal_of(ending) in _CRASHES:
             return False
         if not self.asks_why:
             return True
-        return not reports_corruption(output) and self._is_started_again(ending, trace)
+        if reports_corruption(output):
+            return False
+        return was_struck or self._is_started_again(ending, trace)
 
     def _is_started_again(self, ending: Stopped, trace: Sequence[Event]) -> bool:
         if not self._containers:

@@ -188,9 +188,10 @@ def test_only_an_exit_that_docker_follows_with_a_start_is_excused(
         for at, cause in enumerate(causes, 1)
     ]
 
-    def excuses(rules):
+    def excuses(rules, **more):
         scenario = Scenario(workload="set", nodes=1, options={WORKLOAD_RULES: rules})
-        return RulesOfRun(system, scenario).may_excuse(trace[-1], "", trace)
+        return RulesOfRun(system, scenario).may_excuse(trace[-1], "", trace, **more)
 
     assert excuses(EVERYDAY_RULES) is is_excused
     assert excuses(EVERYDAY_RULES - 1)
+    assert excuses(EVERYDAY_RULES, was_struck=True)
