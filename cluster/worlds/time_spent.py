@@ -60,6 +60,15 @@ def longest_words(spent: Mapping[str, float]) -> str:
     """Say which activity took longest, and what would shorten it; ``""`` if that is not known."""
     if not any(spent.values()):
         return ""
-    longest = max(spent, key=spent.__getitem__)
-    words = f"{100 * spent[longest] / sum(spent.values()):.0f} % of the time went into {longest}"
-    return f"{words}; {_REMEDIES[longest]} shortens that" if longest in _REMEDIES else words
+    return _words(spent, max(spent, key=spent.__getitem__))
+
+
+def long_wait_words(spent: Mapping[str, float]) -> str:
+    """Say the same of the longest activity beside the load, if it took a quarter of the time."""
+    long = [one for one in spent if one != LOAD and 4 * spent[one] > sum(spent.values())]
+    return _words(spent, max(long, key=spent.__getitem__)) if long else ""
+
+
+def _words(spent: Mapping[str, float], activity: str) -> str:
+    words = f"{100 * spent[activity] / sum(spent.values()):.0f} % of the time went into {activity}"
+    return f"{words}; {_REMEDIES[activity]} shortens that" if activity in _REMEDIES else words

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.worlds.time_spent import LOAD, SPENT, longest_words
+from cluster.worlds.time_spent import SPENT, long_wait_words
 from commands.campaign.run.outcome import fact_total
 from commands.campaign.search.accounts import is_stuck
 from commands.campaign.search.run_record import COUNTED, ERROR, NOT_STARTED, RunRecord
@@ -94,7 +94,7 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
         reasons.append(f"no seed of {workloads} has ended{how}; search longer (--budget {budget})")
     elif missing and not struck and in_vain:
         reasons.append(f"no fault had an effect ({', '.join(in_vain)}); choose another --nemesis")
-    elif missing and not struck and not facts.get("crash_points_hit"):
+    elif missing and not struck and not _had_other_faults(facts):
         reasons.append(f"no run with faults has ended; search longer (--budget {budget})")
     reasons += [
         f"too little happened for a pass: over all seeds ({len(seeds)}), {fact} must be at "
@@ -112,17 +112,35 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
     if reasons:
         return SearchVerdict("unknown", reasons=reasons)
     missing = [one for one in missing if one not in in_vain]  # more time is no remedy
+    return SearchVerdict(True, thin=_thin(seeds, demands.everyday, missing, budget, wall_s))
+
+
+def _had_other_faults(facts: Mapping[str, Any]) -> bool:
+    """Return whether a fault has struck that is the kind of no nemesis."""
+    faults = facts.get("faults", {})
+    return any(
+        (facts.get("crash_points_hit"), faults.get("clean-stop"), faults.get("kill-process"))
+    )
+
+
+def _thin(
+    seeds: Sequence[RunRecord],
+    everyday: Mapping[str, float],
+    missing: Sequence[str],
+    budget: str,
+    wall_s: float,
+) -> dict[str, Any]:
+    """Return `Summary.thin`. The `missing` kinds of fault alone would need this `budget`."""
+    facts = summed_facts(one for one in seeds if one.is_judged)
+    done = facts.get(ENTRIES_DONE, {})
     thin: dict[str, Any] = {"missing": missing, "budget": budget}
-    done = summed_facts(one for one in seeds if one.is_judged).get(ENTRIES_DONE, {})
-    if untried := [one for one in demands.everyday if one not in done]:
-        done_s = sum(cost_s for one, cost_s in demands.everyday.items() if one in done)
-        if done_s:
-            budget = f"{ceil(wall_s * sum(demands.everyday.values()) / done_s / 60) + 1}m"
-        thin |= {"untried": untried, "budget": budget}
-    spent = facts.get(SPENT, {})
-    if spent and max(spent, key=spent.get) != LOAD:  # which is what the time is for
-        thin["time"] = longest_words(spent)
-    return SearchVerdict(True, thin=thin if missing or untried else {})
+    if untried := [one for one in everyday if one not in done]:
+        thin["untried"] = untried
+        if done_s := sum(cost_s for one, cost_s in everyday.items() if one in done):
+            thin["budget"] = f"{ceil(wall_s * sum(everyday.values()) / done_s / 60) + 1}m"
+    if words := long_wait_words(facts.get(SPENT, {})):
+        thin["time"] = words
+    return thin if missing or untried else {}
 
 
 def everyday_table(

@@ -51,6 +51,9 @@ def written_down(
         for position in nemesis_invocations(history[: healing_position(history)])
         if history[position].f != AWAIT_SERVICE
     ]
+    if scenario.drawn.entries:  # its limit was generous, and would pass for the time of a run
+        last_s = max((one.when.time_s for one in faults if isinstance(one.when, At)), default=0)
+        scenario = msgspec.structs.replace(scenario, time_limit_s=float(int(last_s) + 1))
     return msgspec.structs.replace(scenario, nemesis=[] if faults else [NO_NEMESIS], faults=faults)
 
 

@@ -174,13 +174,13 @@ def test_an_entry_that_the_system_lacks_is_refused():
 def test_a_pass_is_thin_until_the_list_is_done():
     """It says what took the time. An entry that was cut short is not done."""
     demands = Demands(everyday={"a: kill": 1, "a: pause": 3})
-    first = record_of({**facts_of("a: kill"), SPENT: {LOAD: 1, LATE_EFFECTS: 3}})
+    first = record_of({**facts_of("a: kill"), SPENT: {LOAD: 3, LATE_EFFECTS: 2}})
     cut = record_of(facts_of("a: pause", is_cut_short=True))
 
     thin = judge_search([first, cut], demands, 60).thin
 
     assert thin_phrase(thin) == "thin: 1 everyday fault still to try (--budget 5m should do)"
-    assert thin["time"].startswith("75 % of the time went into the watch for late effects; ")
+    assert thin["time"].startswith("40 % of the time went into the watch for late effects; ")
     assert not judge_search([first, record_of(facts_of("a: pause"))], demands, 60).thin
 
 
@@ -236,3 +236,13 @@ def test_a_search_that_goes_on_knows_the_simulated_seeds_before_it():
     record = finish(search, attempt, 1)
 
     assert planner([record], world="sim").attempt_of(record) == attempt
+
+
+def test_a_clean_stop_is_a_fault_for_a_thin_pass_and_a_burst_is_none():
+    """A seed that ends early may have had nothing else."""
+    demands = Demands(kinds_of_fault=["kill"])
+
+    stopped = judge_search([record_of({"faults": {"clean-stop": 1}})], demands, 60)
+
+    assert (stopped.valid, stopped.thin["missing"]) == (True, ["kill"])
+    assert judge_search([record_of(facts_of("a: burst"))], demands, 60).valid == "unknown"
