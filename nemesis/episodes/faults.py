@@ -60,6 +60,8 @@ class Faults:
         """A leader that was replaced while it was out, and may not know it yet."""
         self.group = 0
         self.newest_leader = self._former_leader = ""
+        self._have_led: set[str] = set()
+        """The leaders of the present episode."""
         self.other_leaders: Counter[str] = Counter()
         """The leaders of the other shards, if the system names several."""
         self._cuts = Cuts(stays_whole=signals_of(world).rules < EPISODE_RULES)
@@ -73,6 +75,7 @@ class Faults:
     async def begin(self, order: Sequence[str], group: int) -> None:
         """Begin an episode about the Raft `group`, or the service with which `order` begins."""
         self.hit, self.group, self.members = {}, group, first_service(order)
+        self._have_led.clear()
         if self.other_leaders:  # the new order chooses a shard
             self.newest_leader = self.deposed = ""
             self.other_leaders.clear()
@@ -103,6 +106,7 @@ class Faults:
             self.deposed = ""
         among = [node for node in serving if node != self.deposed]
         leader = self._followed(Counter(await leaders_of(self.world, self.group, among)))
+        self._have_led.add(leader)
         if leader and leader != self.newest_leader:
             self.deposed = (
                 self.newest_leader if self.out.get(self.newest_leader, "down") != "down" else ""
@@ -133,7 +137,7 @@ class Faults:
             return await resolve_all(self.world, [role], self.world.nodes)
         serving = self.serving()
         count = len(self.members)
-        if role in ("leader", "follower", "former-leader", "minority"):
+        if role in ("leader", "follower", "former-leader", "not-yet-leader", "minority"):
             leader = await self.leader()
             rest = [one for one in serving if one != leader]
             rest.sort(key=lambda one: one in self.other_leaders)
@@ -144,6 +148,7 @@ class Faults:
                 "leader": [leader],
                 "follower": rest[:1],
                 "former-leader": [former],
+                "not-yet-leader": [one for one in rest if one not in self._have_led][:1],
                 "minority": [*filter(None, [leader]), *rest][:few],
             }[role]
         else:

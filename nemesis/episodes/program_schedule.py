@@ -453,8 +453,7 @@ def before_closing(scope: Scope, *, all_lead: bool) -> Generatorish:
     """
     steps = ["await-work"]
     if all_lead and scope.fails_over and scope.tells_leader and "cut" in scope.verbs:
-        turns = [(f"lead {node}", "await-reads 6", "await-work") for node in scope.nodes]
-        steps = [step for turn in turns for step in turn]
+        steps += ["lead not-yet-leader", "await-reads 6", "await-work"] * (len(scope.nodes) - 1)
     elif scope.awaits_work:  # the episode before has ended like this
         return None
     value = {"steps": steps, "order": [*scope.nodes], "end_ns": scope.end_ns}

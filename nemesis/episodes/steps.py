@@ -28,6 +28,7 @@ ROLES: Final = (
     "leader",
     "follower",
     "former-leader",
+    "not-yet-leader",
     "touched",
     "latest",
     "behind",

@@ -1,6 +1,7 @@
 """Each everyday fault shows the defect that needs it, and no later fault cures that."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -108,3 +109,16 @@ def test_a_run_that_is_cut_off_says_which_jobs_are_overdue(tmp_path, capsys):
     assert summary["valid"] == "unknown"
     assert what.startswith("work was overdue (job")
     assert "s after the acknowledgement" in what
+
+
+@pytest.mark.long("variants")
+def test_each_node_leads_before_the_closing_crash(tmp_path, require):
+    """The node that leads already needs no election."""
+    require("etcd", "has a leader")
+    plan = {"nemesis": ["episodes"], "drawn": {"all_lead": True}, "time_limit_s": 0.1, "rate": 20.0}
+
+    result = reprise.run("set", system="etcd", world="sim", seed=1, store=tmp_path, **plan)
+
+    history = (result.folder / "history.jsonl").read_text()
+    assert result.data["facts"]["episodes"]["made to lead"] == 2
+    assert len({*re.findall(r"s: lead (n\d)", history)}) == 2

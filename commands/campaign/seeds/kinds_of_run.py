@@ -100,7 +100,7 @@ MESSAGES_WITHOUT_LEADER: Final = 6
 """How many times its share `MESSAGES` has in a cluster that names no leader. Most other episodes
 are about the failover of a replicated log, which such a system need not have.
 """
-ALL_LEAD_EVERY: Final = 2
+ALL_LEAD_EVERY: Final = 3
 """In one of so many seeds of `EPISODES`, each node leads before the closing crash."""
 
 CLUSTER_EPISODES: Final = (

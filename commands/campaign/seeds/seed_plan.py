@@ -271,7 +271,7 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
     possible = possible_openings(scope)
     names = _rotated([name for name in order if name in possible], given, place)
     first = _first_episodes(names, turn)
-    all_lead = scope.fails_over and scope.tells_leader and turn % kinds.ALL_LEAD_EVERY == 1
+    all_lead = scope.fails_over and scope.tells_leader and not (turn + 1) % kinds.ALL_LEAD_EVERY
     return replace(plan, drawn=replace(plan.drawn, episodes=first, all_lead=all_lead))
 
 

@@ -211,12 +211,16 @@ def test_the_time_of_a_wait_is_not_counted_for_the_load():
 
 
 def test_each_node_leads_in_a_share_of_a_clusters_seeds():
-    """That is half of those with episodes."""
+    """That is a third of those with episodes."""
     search = planner(system="etcd", workload="set", nodes=3)
 
     seeds = [search.next_attempt().scenario for _ in range(8)]
 
-    assert [one.drawn.all_lead for one in seeds if one.kind == "episodes"][:4] == [False, True] * 2
+    assert [one.drawn.all_lead for one in seeds if one.kind == "episodes"][:3] == [
+        False,
+        False,
+        True,
+    ]
 
 
 def test_a_low_time_limit_leaves_time_for_one_long_pause():
