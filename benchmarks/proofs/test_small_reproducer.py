@@ -21,7 +21,7 @@ rate = 40.0
 time_limit_s = 2.0
 seed = 105
 nemesis = ["episodes"]
-options = { recovery_timeout_s = 2 }
+options = { recovery_timeout_s = 2, workload_rules = 5 }  # the seed fails under these rules
 
 [drawn]
 kind = "episodes"
