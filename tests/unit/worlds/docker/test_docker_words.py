@@ -69,6 +69,9 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
 
     assert parts - packed == {
         "masking",
+        "backtraces.py",
+        "frames.py",
+        "random_tokens.py",
         "command_name.py",
         "long_waits.py",
         "effects.py",
