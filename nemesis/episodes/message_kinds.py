@@ -25,7 +25,7 @@ _READ: Final = re.compile(
 """On the wire, the read of one job looks like its change, and so does a ping with a time in it."""
 
 
-class Promise(IntEnum):
+class Purpose(IntEnum):
     """What messages seem to do; the best place for a crash comes first."""
 
     WORK = 0
@@ -48,7 +48,7 @@ class Kind(NamedTuple):
     point: MessagePoint
     sightings: int
     words: tuple[str, ...] = ()
-    promise: Promise = Promise.WORK
+    purpose: Purpose = Purpose.WORK
     variant: int = 0
     """How many kinds with the same beginning come before it."""
 
@@ -76,12 +76,12 @@ def kinds_in(sample: Sequence[Message]) -> list[Kind]:
     def relatives(kind: Kind) -> int:
         return max((objects[word] for word in kind.words[1:NAME_WORDS]), default=1)
 
-    kinds.sort(key=lambda kind: (kind.promise, relatives(kind)))
+    kinds.sort(key=lambda kind: (kind.purpose, relatives(kind)))
     return sorted(
         _numbered(kinds),
         key=lambda kind: (
-            kind.promise is Promise.ROUTINE,
-            kind.promise >= Promise.RARE,
+            kind.purpose is Purpose.ROUTINE,
+            kind.purpose >= Purpose.RARE,
             kind.variant,
         ),
     )
@@ -106,21 +106,21 @@ def _kind_of(group: Group) -> Kind:
         verbs = Counter(word for one in group.messages for word in one.answer if word.isupper())
         words = (*(verb for verb, _ in verbs.most_common(1)), "statement")
     name = f"{'to' if point.after else 'answers'} {point.receiver}: {' '.join(words) or 'other'}"
-    return Kind(name, point, len(group.messages), words, _promise_of(group, words))
+    return Kind(name, point, len(group.messages), words, _purpose_of(group, words))
 
 
-def _promise_of(group: Group, words: tuple[str, ...]) -> Promise:
+def _purpose_of(group: Group, words: tuple[str, ...]) -> Purpose:
     if group.has_ceased or any(map(_ROUTINE.fullmatch, [*words[:1], *group.telling])):
-        return Promise.ROUTINE
+        return Purpose.ROUTINE
     requests = {message.request_checksum for message in group.messages} - {0}
     answers = {message.answer_checksum for message in group.messages} - {0}
     if len(requests) <= 1 and len(answers) <= 1:
-        return Promise.IDLE
+        return Purpose.IDLE
     if not words and len(group.messages) < SIGHTINGS:
-        return Promise.RARE
+        return Purpose.RARE
     if any(map(_READ.fullmatch, [*words[:1], *group.telling[:1]])):
-        return Promise.READ
-    return Promise.WORK if len(requests) > 1 else Promise.TAKING
+        return Purpose.READ
+    return Purpose.WORK if len(requests) > 1 else Purpose.TAKING
 
 
 def kinds_by_beginning(sample: Sequence[Message]) -> list[Kind]:

@@ -23,7 +23,7 @@ from nemesis.episodes.faults import MS_NS, Faults
 from nemesis.episodes.message_kinds import (
     SAMPLE_MIN,
     Kind,
-    Promise,
+    Purpose,
     calls_statement,
     is_enough,
     kinds_by_beginning,
@@ -125,7 +125,7 @@ class MessageSteps:
         role = self._course.take_back()
         names = self._course.done.setdefault("messages", [])
         waiting = await self._waiting_kinds(nodes) if nodes else []
-        left = sum(kind.promise is not Promise.ROUTINE for kind in waiting[1:])
+        left = sum(kind.purpose is not Purpose.ROUTINE for kind in waiting[1:])
         self._course.done["messages_left"] = left
         if waiting:
             kind = waiting[0]

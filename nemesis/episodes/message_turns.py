@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.worlds.message_points import MessagePoint
 from cluster.worlds.tape import Stream
-from nemesis.episodes.message_kinds import Kind, Promise
+from nemesis.episodes.message_kinds import Kind, Purpose
 
 TURNS_MAX: Final = 3
 """A frequent kind gets up to so many turns for each one of the others. It may stand for several
@@ -61,7 +61,7 @@ class LearnedMessages:
             due = (tried + draw.fraction()) / turns
             if tried:
                 return True, False, False, due
-            return False, kind.promise is Promise.ROUTINE, kind.variant > 0, due
+            return False, kind.purpose is Purpose.ROUTINE, kind.variant > 0, due
 
         kind = min(self._kinds, key=next_turn)
         self._tried[kind.name] += 1

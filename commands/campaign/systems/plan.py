@@ -276,7 +276,7 @@ def _prepare_signals(
     signals.is_drawn = has_drawn_faults and clients.rules >= EVERYDAY_RULES
     signals.standstill_ns = max(limits.serve_ns, clients.settle_ns)
     if has_drawn_faults:
-        # To be wrong here costs only an early ending, which has all the patience.
+        # Too short a wait only ends the faults early: the ending waits for the whole timeout.
         lease_ns = clients.settle_ns or limits.serve_ns // 3
         signals.standstill_ns = lease_ns + AFTER_LEASE_NS
     if clients.read_back and _is_calm_between_episodes(scenario, load):
