@@ -59,7 +59,8 @@ OUTAGE_RULES = 4
 STACK_RULES = 4
 EPISODE_RULES = 5
 EVERYDAY_RULES = 6
-NEWEST_RULES = EVERYDAY_RULES
+STORY_RULES = 7
+NEWEST_RULES = STORY_RULES
 """The option for which loads, checkers and episodes the run of a system has, and its values. A
 stored run is repeated with those that it had.
 """

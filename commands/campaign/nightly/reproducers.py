@@ -32,8 +32,8 @@ from harness.records.night_evidence import Sample, SeenCause
 from harness.records.night_sightings import SCENARIO_KEYS, shrunk_for
 from harness.scenario import (
     EPISODE_RULES,
-    EVERYDAY_RULES,
     FIRST_RULES,
+    STORY_RULES,
     WORKLOAD_RULES,
     Known,
     Scenario,
@@ -88,7 +88,7 @@ def with_its_faults(stored: Scenario, rules: int) -> Scenario:
 
     Other faults might miss its cause, which would then pass for fixed.
     """
-    if not FIRST_RULES <= rules < EVERYDAY_RULES:
+    if not FIRST_RULES <= rules < STORY_RULES:
         return stored
     same_faults = max(rules, EPISODE_RULES - 1)
     return replace(stored, options={WORKLOAD_RULES: same_faults, **stored.options})

@@ -1,0 +1,43 @@
+"""What later runs have found out about a stored failure. Its report tells it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+EXPLANATION_FILE: Final = "explanation.json"
+
+
+class Frame(msgspec.Struct, frozen=True, kw_only=True):
+    """One call of a stack. `is_own` if it is in the user's program, and not in a library."""
+
+    function: str
+    file: str = ""
+    line: int = 0
+    source: str = ""
+    is_own: bool = False
+
+
+class CrashStack(msgspec.Struct, frozen=True, kw_only=True):
+    """Where a node stood when it was crashed, innermost first; or why that is not known."""
+
+    node: str
+    time_ns: int
+    frames: tuple[Frame, ...] = ()
+    why_missing: str = ""
+
+
+class Explanation(msgspec.Struct, frozen=True, kw_only=True):
+    """The content of `EXPLANATION_FILE` in the folder of a run."""
+
+    stacks: tuple[CrashStack, ...] = ()
+
+
+def read_explanation(run: Path) -> Explanation:
+    """Return the explanation of a run, which is empty if no later run has added one."""
+    try:
+        return msgspec.json.decode((run / EXPLANATION_FILE).read_bytes(), type=Explanation)
+    except FileNotFoundError:
+        return Explanation()
