@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from harness.checkers.run.accounts import unanswered_kinds
+from harness.checkers.run.accounts import unanswered_kinds, used_up_kinds
 from harness.checkers.signature import Cause
 from harness.checkers.stored_traits import stored_traits
 from harness.run_result import Guarantee, RunResult
@@ -102,6 +102,9 @@ def guarantees(
                 for fact in numbers[:_USER_FACTS]
             )
             found.append(Guarantee(f"{name} found no violation", shown or "no numbers reported"))
+    for one in used_up_kinds(run.facts for run in runs):
+        why = f"it was refused for good before them: {one.reason}"
+        found.append(Guarantee(f"{one.workload}: {one.kind} after the faults ({why})", ""))
     missing = unanswered_kinds(run.facts for run in runs)
     return found + [Guarantee(f"{one.workload}: the operation {one.kind}", "") for one in missing]
 

@@ -42,6 +42,7 @@ def kinds_of_promise(definition: Definition) -> list[Kind]:
             is_tried_again=not action.reads,
             may_lag=bool(definition.rules_of(name, eventual=True)),
             is_users=not issubclass(definition.kind, AtLeastOnce),
+            refusals=action.refusals,
             needs_result_of=tuple(one.action.name for one in earlier if one.position is None),
             needs_argument_of=tuple(one.action.name for one in earlier if one.position is not None),
         )

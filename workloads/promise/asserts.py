@@ -11,19 +11,21 @@ import dis
 import inspect
 import linecache
 import traceback
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from itertools import pairwise
-from types import FrameType
+from types import CodeType, FrameType
 from typing import Any, Final
 
 _LIBRARY: Final = "/lib/python"
+_IMPLIED: Final = ("__init__", "__post_init__", "__call__")
+"""Methods that run although no call names them."""
 
 
 def name_of_assert(error: AssertionError) -> str:
     """Return the statements from the rule down to the one that has raised `error`."""
-    names = (_statement(_source(frame), line) for frame, line in _stack(error))
-    return " > ".join(dict.fromkeys(filter(None, names)))
+    statements = (_statement(_source(frame), line) for frame, line in _stack(error))
+    return " > ".join(dict.fromkeys(filter(None, statements)))
 
 
 def skips_asserts(error: AssertionError) -> bool:
@@ -34,8 +36,9 @@ def skips_asserts(error: AssertionError) -> bool:
         skipped = [*_skipped(around, is_repeated=is_repeated)]
         if any(isinstance(one, ast.Assert | ast.Raise) for one in skipped):
             return True
-        called = [ast.unparse(one.func) for one in skipped if isinstance(one, ast.Call)]
-        if _may_assert(".".join(called).split("."), _scope(frame), set()):
+        names = {one.id for one in skipped if isinstance(one, ast.Name)}
+        names |= {one.attr for one in skipped if isinstance(one, ast.Attribute)}
+        if _may_assert(names, [frame.f_globals, frame.f_locals]):
             return True
         is_repeated |= any(isinstance(one, ast.For | ast.While) for one in around)
     return False
@@ -61,33 +64,49 @@ def _skipped(around: list[ast.stmt], *, is_repeated: bool) -> Iterator[ast.AST]:
             return
 
 
-def _scope(frame: FrameType) -> dict[str, Any]:
-    """Return what the names in a function stand for, with the methods of its ``self``."""
-    scope = {**frame.f_globals, **frame.f_locals}
-    for kind in reversed(type(scope.get("self")).__mro__):
-        scope |= vars(kind)
-    return scope
+def _may_assert(names: set[str], scopes: list[Mapping[str, Any]]) -> bool:
+    """Return whether these names lead to a function that asserts, through any of the user's
+    functions, objects and modules. In doubt a name counts in every scope.
+    """
+    seen: set[int] = set()
+    while not any(name.startswith("assert") for name in names):  # as in unittest and numpy
+        named = [scope[name] for scope in scopes for name in (*names, *_IMPLIED) if name in scope]
+        values = [value for value in named if id(value) not in seen]
+        if not values:
+            return False
+        for value in values:
+            seen.add(id(value))
+            if not inspect.isfunction(value):
+                scopes = [*scopes, *_members(value)]
+            elif _is_users(value.__module__, value.__code__.co_filename):
+                scopes = [*scopes, value.__globals__]
+                for code in _with_inner(value.__code__):
+                    if any(one.opname == "RAISE_VARARGS" for one in dis.get_instructions(code)):
+                        return True
+                    names = names | {*code.co_names}
+    return True
 
 
-def _may_assert(names: Iterable[str], scope: dict[str, Any], seen: set[Any]) -> bool:
-    """Return whether one of these names is a function that asserts, or that calls one."""
-    for name in names:
-        if name.startswith("assert"):  # as in unittest and numpy
-            return True
-        value = scope.get(name)
-        if inspect.ismodule(value):
-            scope = {**vars(value), **scope}
-        function = value.__func__ if isinstance(value, staticmethod | classmethod) else value
-        if not inspect.isfunction(function) or function in seen:
-            continue
-        seen.add(function)
-        code = function.__code__
-        if function.__module__.startswith("workloads.") or _LIBRARY in code.co_filename:
-            continue
-        raises = any(one.opname == "RAISE_VARARGS" for one in dis.get_instructions(code))
-        if raises or _may_assert(code.co_names, {**scope, **function.__globals__}, seen):
-            return True
-    return False
+def _members(value: object) -> Iterator[Mapping[str, Any]]:
+    if isinstance(value, staticmethod | classmethod) or inspect.ismethod(value):
+        yield {"__call__": value.__func__}
+    elif isinstance(value, property):
+        yield {"__call__": value.fget}
+    else:
+        yield getattr(value, "__dict__", {})
+        yield from map(vars, (value if isinstance(value, type) else type(value)).__mro__)
+
+
+def _is_users(module: str | None, file: str) -> bool:
+    # Frozen modules and the generated methods of data classes have a file such as "<string>".
+    is_library = _LIBRARY in file or file.startswith("<")
+    return not is_library and not (module or "").startswith("workloads.")
+
+
+def _with_inner(code: CodeType) -> Iterator[CodeType]:
+    yield code
+    for inner in filter(inspect.iscode, code.co_consts):
+        yield from _with_inner(inner)
 
 
 def _stack(error: AssertionError) -> list[tuple[FrameType, int]]:

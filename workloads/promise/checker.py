@@ -19,13 +19,14 @@ from harness.generator import SECOND_NS
 from harness.history.paired import NEVER, Paired, paired, shown
 from harness.history.promised import call_words, is_call, is_read
 from harness.history.values import frozen
-from harness.scenario import EVERYDAY_RULES, NEWEST_RULES
+from harness.scenario import EVERYDAY_RULES, NEWEST_RULES, STORY_RULES
 from workloads.promise.asserts import name_of_assert, skips_asserts
 from workloads.promise.calls import CallLog, Moment, call_of
 from workloads.promise.definition import Definition
 from workloads.promise.parts import Rule
 from workloads.promise.relapses import Relapses
 from workloads.promise.rules import Breach, Polling, PromiseMistake, Unmet, Wait, breach_of
+from workloads.promise.vanished import vanished_work
 
 _MODEL: Final = "model"
 _NO_ASSERTS: Final = "Python skips the asserts of all rules; unset PYTHONOPTIMIZE and leave out -O"
@@ -69,7 +70,7 @@ class PromiseChecker:
         for rule in self.definition.rules:
             if not rule.is_eventual:
                 judge.always(rule)
-        judge.eventually(self._patience_ns, must_last=self._rules >= EVERYDAY_RULES)
+        judge.eventually(self._patience_ns, self._rules)
         judge.discount_idle_rules()
         if self.definition.kind.model is not None:
             judge.model()
@@ -156,14 +157,14 @@ class _Judge:
                         return
                     reported.add(statement)
 
-    def eventually(self, patience_ns: int, *, must_last: bool) -> None:
+    def eventually(self, patience_ns: int, rules: int) -> None:
         """Evaluate the eventual rules on the answers after the faults."""
         polling = Polling(self._definition, patience_ns)
         left: dict[Any, tuple[Paired, Unmet]] = {}
         relapses = Relapses(patience_ns)
-        repeated: dict[Rule, tuple[Paired, Unmet]] = {}
-        answers = [one for one in self._final if one.ok]
-        for one in sorted(answers, key=attrgetter("returned")):
+        broken_again: list[tuple[Rule, Breach, Paired]] = []
+        answers = sorted((one for one in self._final if one.ok), key=attrgetter("returned"))
+        for one in answers:
             if not is_read(one.argument):
                 polling.restart()
                 relapses.restart()
@@ -173,18 +174,27 @@ class _Judge:
                 self.obstacles.append(str(mistake))
                 return
             node = self._run.history[one.returned].node
-            for each in relapses.see(node, call_of(one), unmet, one.returned_ns):
-                repeated.setdefault(each.rule, (one, each))
+            repeated = relapses.see(node, call_of(one), unmet, one.returned_ns)
+            broken_again += [(each.rule, Breach(each.words, each.error), one) for each in repeated]
             for rule in self._definition.rules_of(one.f, eventual=True):
                 self._count(rule, one)
                 left.pop((rule, one.process, frozen(one.argument)), None)
             left |= {(each.rule, one.process, frozen(one.argument)): (one, each) for each in unmet}
         for one, each in left.values():
             self._conclude(one, each)
-        if must_last and repeated and all_can_serve(self._run):
-            for one, each in repeated.values():
-                words = f"again after the rule had held, {each.words}"
-                self._report(each.rule, Breach(words, each.error), one)
+        if rules >= STORY_RULES:
+            broken_again += vanished_work(self._definition, self._log, answers, self._run.history)
+        if rules >= EVERYDAY_RULES and broken_again and all_can_serve(self._run):
+            self._report_relapses(broken_again)
+
+    def _report_relapses(self, broken_again: Iterable[tuple[Rule, Breach, Paired]]) -> None:
+        """Report the first of each assert, since the cause of another may be accepted."""
+        reported: set[tuple[Rule, str]] = set()
+        for rule, breach, answer in broken_again:
+            if (cause := (rule, self._assert_of(breach))) not in reported:
+                reported.add(cause)
+                words = f"again after the rule had held, {breach.words}"
+                self._report(rule, Breach(words, breach.error), answer)
 
     def discount_idle_rules(self) -> None:
         """Give no tick to a rule that asks for calls of a kind that has never succeeded."""

@@ -20,6 +20,8 @@ from harness.history.promised import RESULT, is_call, is_read
 ANSWERED: Final = "_kinds_answered"
 UNANSWERED: Final = "_kinds_unanswered"
 """The ends of the names of two facts, by kind: its answers, and the reasons why it has none."""
+USED_UP: Final = "_kinds_used_up"
+"""The same for the undeclared refusal that a write has got since before the first fault."""
 FURTHER_KINDS: Final = "kinds"
 """The field of ``write-again`` with each further kind that it tried, and its last error or ""."""
 
@@ -44,6 +46,15 @@ class _Account:
     @property
     def successes(self) -> list[Operation]:
         return [one for one in self.answers if one.type == "ok"]
+
+    @property
+    def lasting_refusal(self) -> str:
+        """The words of its final answer, if that is a refusal which nobody has declared."""
+        answers = [*filter(is_answer, self.final)] if self.kind.is_users else []
+        if not answers or any(one.type == "ok" for one in answers):
+            return ""
+        words = answers[-1].error.partition(": ")[2]
+        return "" if any(declared in words for declared in self.kind.refusals) else words
 
     def stopped_for_ns(self, ending: Sequence[Operation]) -> int:
         """Return for how long the ending has tried in vain what had worked; else -1."""
@@ -103,6 +114,9 @@ class Accounts:
         facts: dict[str, Any] = {self._prefix + ANSWERED: counts}
         if reasons := {f: {_why_unanswered(f, accounts): 1} for f in counts if not counts[f]}:
             facts[self._prefix + UNANSWERED] = reasons
+        refusals = {f: one.lasting_refusal for f, one in accounts.items()}
+        if used_up := {f: {words: 1} for f, words in refusals.items() if words}:
+            facts[self._prefix + USED_UP] = used_up
         if what := missing_for_a_while(self._kinds, run):
             return obstructed(self.name, facts, what)
         return Verdict(valid=True, facts=facts)
@@ -140,6 +154,20 @@ def unanswered_kinds(facts_of_runs: Iterable[Mapping[str, Any]]) -> list[Unanswe
             elif name.endswith(UNANSWERED) and isinstance(entry, Mapping) and entry:
                 reasons[name.removesuffix(UNANSWERED), kind] = max(entry, key=entry.__getitem__)
     return [Unanswered(*one, reason) for one, reason in reasons.items() if one not in answered]
+
+
+def used_up_kinds(facts_of_runs: Iterable[Mapping[str, Any]]) -> list[Unanswered]:
+    """Return the writes that were refused for good before any fault. That may be right, as for an
+    empty stock; only the user can tell.
+    """
+    refusals = {
+        (name.removesuffix(USED_UP), kind): next(iter(counts))
+        for facts in facts_of_runs
+        for name, table in facts.items()
+        if name.endswith(USED_UP)
+        for kind, counts in table.items()
+    }
+    return [Unanswered(*one, words) for one, words in refusals.items()]
 
 
 class WorksAgain:

@@ -17,6 +17,8 @@ class Kind(msgspec.Struct, frozen=True):
     """Of a read: whether what was acknowledged may take time to show."""
     is_users: bool = False
     """Whether a user has declared it. It may then remove data, or fail with good reason."""
+    refusals: tuple[str, ...] = ()
+    """The words of the refusals that a user has declared."""
     needs_result_of: tuple[str, ...] = ()
     needs_argument_of: tuple[str, ...] = ()
 

@@ -11,6 +11,7 @@ from commands.campaign.search.run_record import RunRecord
 from commands.campaign.search.verdict import Demands, judge_search
 from commands.campaign.systems.joint_scenarios import with_renamed
 from commands.campaign.systems.supported_workloads import supported_workloads
+from harness.checkers.run.accounts import used_up_kinds
 from harness.checkers.signature import cause_in, rough_cause_in
 from harness.errors import UserMistake
 from harness.scenario import Scenario
@@ -100,6 +101,10 @@ def test_each_assert_of_a_rule_is_a_cause(run, moved):
     [
         ("assert count < 0|assert count < -1", " (assert count < 0)", "unknown"),
         ("assert count < 0|self.compare(count)", " (assert count < 0)", "unknown"),
+        ("assert count < 0|self.Audit().check(count)", " (assert count < 0)", "unknown"),
+        ("it = self.Audit()|assert count < 0|it.check(count)", " (assert count < 0)", "unknown"),
+        ("assert count < 0|[*map(self.compare, [count])]", " (assert count < 0)", "unknown"),
+        ("assert count < 0|print(self.Audit())", " (assert count < 0)", True),
         ("for one in 1, 0:|  assert one|  assert count < 0", " (assert count < 0)", "unknown"),
         ("assert count >= 0|assert count < 0", " (assert count < 0)", True),
         ("for _ in self.possible(self.increment):|  assert count < 0", " (assert count < 0)", True),
@@ -110,6 +115,11 @@ def test_each_assert_of_a_rule_is_a_cause(run, moved):
 def test_an_accepted_assert_that_hides_another_forbids_a_pass(run, body, entry, valid):
     """An entry for the whole rule accepts the other too."""
     rule = """
+    class Audit:
+        def check(self, count):
+            [self.check_one(one) for one in [count]]
+        def check_one(self, count):
+            assert count < -1
     def compare(self, count):
         assert count < -1
     @always(count)
@@ -311,6 +321,33 @@ def test_new_work_may_break_an_eventual_rule_for_a_while(run):
     assert run(COUNTER + rule, Store("honest", Works)).valid is True
 
 
+@pytest.mark.parametrize(
+    ("condition", "valid"),
+    [
+        ("{call.args[0] for call in self.acknowledged(self.add)} <= {*found}", False),
+        ("found", True),
+    ],
+)
+@pytest.mark.parametrize("number", [1, 5])
+def test_finished_work_must_not_vanish_even_once(run, condition, valid, number):
+    """A rule that does not rest on acknowledged calls may be broken by work that begins late."""
+    reads = iter(range(10**6))
+
+    class Blinks(Data):
+        def elements(self):
+            return [] if next(reads) == number else super().elements()
+
+    body = f"""
+    add = operation(unique())
+    elements = read(weight=0)
+    @eventually(elements)
+    def is_done(self, found):
+        assert {condition}
+"""
+    assert run(body, Store("honest", Blinks)).valid is valid
+    assert next(reads) > number
+
+
 def test_a_new_write_may_make_an_old_item_pending_again(run):
     """It is indexed anew."""
 
@@ -381,6 +418,8 @@ def test_a_refusal_may_last_if_it_is_declared_or_older_than_the_faults(
 
     assert judgement.valid == valid
     assert valid is True or "refusals=[" in findings(judgement)[0]["what"]
+    used_up = [one.kind for one in used_up_kinds([results(judgement).facts])]
+    assert used_up == (["increment"] if valid is True and not declared else [])
 
 
 def test_what_was_deleted_may_be_missing_until_it_is_written_again(run):
