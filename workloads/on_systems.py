@@ -77,6 +77,7 @@ from workloads.promise.checker import PromiseChecker, definition_in
 from workloads.promise.definition import Definition
 from workloads.promise.ending import Ending, patience_ns, watch_ns
 from workloads.promise.load import Load
+from workloads.recognisable import value_base
 from workloads.stuck_keys import KeyWrites, LastWrite
 from workloads.system_client import Carry, Clients, NodeCaller, SystemClient
 from workloads.system_loads import (
@@ -415,7 +416,8 @@ def _as_promise(
     kinds = kinds_of_promise(definition)
     is_thorough = clients.rules >= EVERYDAY_RULES
     is_users = any(kind.is_users for kind in kinds)
-    load = Load(definition, clients.signals, learns_refusals=is_thorough and is_users)
+    base = value_base(clients.rules)
+    load = Load(definition, clients.signals, learns_refusals=is_thorough and is_users, base=base)
     is_eventual = any(rule.is_eventual for rule in definition.rules)
     if clients.signals and is_eventual and is_thorough:
         clients.signals.backlogs.append(load.backlog)

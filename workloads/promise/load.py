@@ -42,7 +42,7 @@ _SEEDS: Final = 1 << 30
 
 
 class Load:
-    """The calls of one run."""
+    """The calls of one run. Its unique numbers are above `base`."""
 
     def __init__(
         self,
@@ -50,6 +50,7 @@ class Load:
         signals: RunSignals | None = None,
         *,
         learns_refusals: bool = False,
+        base: int = 0,
     ) -> None:
         self._refusals = ExpectedRefusals(learns=learns_refusals)
         self._signals = signals or RunSignals()
@@ -61,7 +62,7 @@ class Load:
         self.attempts: Counter[str] = Counter()
         self.answers: Counter[str] = Counter()
         """The successes and the expected refusals of each operation."""
-        self._highest = 0
+        self._highest = base
         self._sizes: dict[str, int] = {}
         sources = [source for one in definition.actions.values() for source in one.sources]
         self._supplied: dict[Earlier, set[Any]] = {
