@@ -35,15 +35,21 @@ def line_text(line: bytes) -> str:
     return text
 
 
+def inflated(data: bytes) -> bytes:
+    """Return the beginning of what zlib has packed into `data`; any other data as it is."""
+    if header := _DEFLATED.search(data, 0, _HEADER_BYTES):
+        with suppress(zlib.error):
+            packed = data[header.start() :]
+            return zlib.decompressobj().decompress(packed, 4 * DATA_LENGTH_MAX) or data
+    return data
+
+
 def data_text(data: bytes, size: int) -> str:
     """Return what can be read in `data`, the beginning of `size` bytes; a dot stands for the
     rest.
     """
     is_cut = len(data) < size
-    if header := _DEFLATED.search(data, 0, _HEADER_BYTES):
-        with suppress(zlib.error):
-            packed = data[header.start() :]
-            data = zlib.decompressobj().decompress(packed, 4 * DATA_LENGTH_MAX) or data
+    data = inflated(data)
     if 2 * len(_BINARY.sub(b"", data)) > len(data):
         text = "·".join(part.decode() for part in _BINARY.split(data))
     else:  # single letters are mostly chance here

@@ -1,19 +1,29 @@
 """Turn the findings of the checkers into cards: what is wrong, where, and what led to it.
 
 Only ``what`` is required in a finding. A card lists the events that explain it (`reports.story`),
-its faults (`reports.finding_faults`) and its operations (`reports.finding_operations`).
+its faults (`reports.finding_faults`) and its operations (`reports.finding_operations`). For a
+system it also follows the offending element (`reports.element`).
 """
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.trace import Applied, Event, Fault, Started, Stopped, WorkLost
 from harness.checkers.finding_order import FindingKind, alike, summary
 from harness.checkers.invariant_names import name_of, named_finding
 from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS, steps_of_loss
 from harness.history.operation import NEMESIS, Operation
+from reports.element.crashes import Stack, crash_moments, crash_stacks
+from reports.element.in_history import answer_phrase
+from reports.element.steps import Step
+from reports.element.subject import Subject
+from reports.element.telling import ElementStory, element_story
+from reports.finding_context import Context
+from workloads.recognisable import FOLLOWED
+from cluster.trace import ZerosLeft
 from reports.finding_faults import (
     FAULTS_MAX,
     faults_in_time,
@@ -47,6 +57,8 @@ from reports.wording import (
     time_phrase,
     zeros_phrase,
 )
+
+__all__ = ["FINDINGS_MAX", "Card", "Context", "DifferingRow", "Line", "Occurrence", "cards"]
 
 FINDINGS_MAX: Final = 25
 """Maximum number of cards on a page; results.json has all findings."""
@@ -91,6 +103,7 @@ _SHOWN_FIELDS: Final = frozenset(
         "svg",
         "durable_id",
         CIRCUMSTANCES,
+        FOLLOWED,
         UNSYNCED,
         ZEROS,
     }
@@ -108,6 +121,9 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
     sign: str
     text: str
     here: bool
+    stack: Stack | None = None
+    is_nearest_fault: bool = False
+    """Whether no other fault came as soon after a node had handled the element."""
 
 
 class Occurrence(msgspec.Struct, frozen=True, kw_only=True):
@@ -162,15 +178,13 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     rows: list[DifferingRow] = []
     rows_differing: int = 0
     pictures: list[str] = []
-
-
-class Context(msgspec.Struct, frozen=True, kw_only=True):
-    """The history and trace of the run, and whether it tested a `system`."""
-
-    history: Sequence[Operation]
-    trace: Sequence[Event]
-    system: bool = False
-    simulated: bool = False
+    subject: str = ""
+    """The element that `lines` follow, such as ``job 700134``."""
+    remarks: list[str] = []
+    """What its story could not see."""
+    unsynced: list[str] = []
+    zeros: list[str] = []
+    """The files of the nodes in the story that lost changes, and that got zeros for them."""
 
 
 def cards(evidence: Sequence[Mapping[str, Any]], context: Context) -> list[Card]:
@@ -191,12 +205,21 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         crashes = crashes_between(named[-2].ended.time_ns, at_ns, context.trace)
     elif "element" in found and found.get("invariant") == "lost":
         crashes = crashes_between(at_ns, context.history[-1].time_ns, context.trace)
-    lines, faults_left_out = _story(found, named, at_ns, crashes, context)
+    element = element_story(found, named, at_ns, context) if context.system else ElementStory()
+    if at_ns < 0 and (element.subject or element.faults) and context.history:
+        at_ns = context.history[-1].time_ns  # a rule about the whole history
+    lines, faults_left_out = _story(found, named, at_ns, crashes, context, element=element)
     shown = shown_operations(found, named)
+    left_out = {"more operation": len(named) - len(shown), "more fault": faults_left_out}
+    left_out |= element.left_out
+    begun = {(one.invoked.process, one.invoked.time_ns) for one in shown}
+    shown += [one for one in element.operations if (one.invoked.process, one.invoked.time_ns) not in begun]
     of_clients = [
-        line for one in shown for line in _operation_lines(found, one, at_ns, context.trace)
+        line
+        for one in shown
+        for line in _operation_lines(found, one, at_ns, context.trace, element.subject)
     ]
-    left_out = ((len(named) - len(shown), "more operation"), (faults_left_out, "more fault"))
+    lines = [*of_clients, *(_step_line(step, at_ns) for step in element.steps), *lines]
     what, *sentences = named_finding(str(found.get("what", "no description"))).split("\n")
     if found.get("summary"):
         what, sentences = summary(found), [what.split(";", 1)[0].rstrip(":")]
@@ -204,9 +227,14 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     # trace tell that, so `harness.checkers.old_findings` cannot add it.
     lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
     files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
+    zeros = found.get(ZEROS, [])
+    if element.subject or found.get("node"):
+        nodes = {line.who for line in lines if line.sign == "work_lost"}
+        nodes = nodes if element.subject else {found["node"]}
+        files, zeros = (_of_nodes(paths, nodes, context.trace) for paths in (files, zeros))
     unsynced = unsynced_sentence(files, mounted=not context.simulated)
-    if found.get(ZEROS):
-        sentences.append(f"Before this, {zeros_phrase(found[ZEROS])}.")
+    if zeros:
+        sentences.append(f"Before this, {zeros_phrase(zeros)}.")
     if found.is_accepted:
         sentences.append("This cause is accepted, so it does not fail the run.")
     rows = [_differing(row) for row in found.get("rows", ())]
@@ -228,12 +256,37 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         times=int(found.get("times") or 1),
         more=[*_answered(found, named, context.trace), *_further(found)],
         others=[_other(one) for one in kind.others],
-        lines=sorted([*of_clients, *lines], key=lambda line: line.at_us),
-        left_out=" and ".join(counted(count, what) for count, what in left_out if count),
+        lines=sorted(lines, key=lambda line: line.at_us),
+        left_out=", ".join(counted(count, what) for what, count in left_out.items() if count),
         spans_us=[(one.invoked.time_ns // 1000, one.ended.time_ns // 1000) for one in shown],
         rows=rows,
         rows_differing=int(found.get("rows_differing") or len(rows)),
         pictures=_pictures(found),
+        subject=element.subject.name if element.subject else "",
+        remarks=element.remarks,
+        unsynced=files,
+        zeros=zeros,
+    )
+
+
+def _of_nodes(paths: Sequence[str], nodes: set[str], trace: Sequence[Event]) -> list[str]:
+    """Return `paths` without those that only other nodes have lost."""
+    owners: dict[str, set[str]] = {}
+    for event in trace if paths else ():
+        if isinstance(event, WorkLost):
+            for path in (*event.names, *(path for path, _, _ in event.files)):
+                owners.setdefault(path, set()).add(event.node)
+    return [path for path in paths if path not in owners or owners[path] & nodes]
+
+
+def _step_line(step: Step, at_ns: int) -> Line:
+    return Line(
+        at_us=step.at_ns // 1000,
+        offset=offset_phrase(step.at_ns - at_ns),
+        who=step.node,
+        sign=step.sign,
+        text=step.text,
+        here=False,
     )
 
 
@@ -306,11 +359,12 @@ def _time(found: Mapping[str, Any], operations: Sequence[Named]) -> int:
 
 
 def _operation_lines(
-    found: Mapping[str, Any], one: Named, at_ns: int, trace: Sequence[Event]
+    found: Mapping[str, Any], one: Named, at_ns: int, trace: Sequence[Event], subject: Subject | None
 ) -> list[Line]:
     """Return the lines of an invocation and its completion."""
     ends = [(one.invoked, invocation_phrase(one))] if one.invoked is not one.ended else []
-    ends.append((one.ended, completion_phrase(found, one, trace)))
+    cut = answer_phrase(one.ended, subject.value) if subject else ""
+    ends.append((one.ended, cut or completion_phrase(found, one, trace)))
     return [
         Line(
             at_us=end.time_ns // 1000,
@@ -330,6 +384,8 @@ def _story(
     at_ns: int,
     crashes: Sequence[Event],
     context: Context,
+    *,
+    element: ElementStory,
 ) -> tuple[list[Line], int]:
     """Return the lines of the events that explain a finding, `crashes` among them, and how many
     faults are left out. A finding without a node is about the one that answered its last operation.
@@ -346,18 +402,27 @@ def _story(
     if context.system:
         faults = faults_in_time(named, node, known_ns, at_ns, trace)
         events = [event for event in events if not _is_routine(event)]
-        events += [fault.begin for fault in faults[:FAULTS_MAX]]
+        if element.subject and len(named) < 2:
+            # One answer does not tell when the harm was done, nor is its node a suspect.
+            events, faults = [], []
+            known_ns = min((one.invoked.time_ns for one in element.operations), default=0)
+        ranked = (*element.faults, *faults)
+        events += [*{id(one.begin): one.begin for one in ranked}.values()][:FAULTS_MAX]
         since_ns = min((one.invoked.time_ns for one in named), default=at_ns)
         events += leaders_between(since_ns, at_ns, trace)
         events += lost_work(events, known_ns, trace)
     words = with_both_ends([*events, *crashes], trace)
     shown = {id(event) for event in (*events, *crashes)}
-    lines = [
-        _event_line(event, words.get(id(event)) or event_phrase(event), found, at_ns, trace)
-        for event in trace
-        if id(event) in shown or id(event) in words
-    ]
-    return lines, sum(id(fault.begin) not in words for fault in faults)
+    moments = crash_moments(context.history, trace) if context.system else {}
+    stacks = crash_stacks(context.stacks, trace)
+    lines = []
+    for event in (one for one in trace if id(one) in shown or id(one) in words):
+        text, semicolon, rest = (words.get(id(event)) or event_phrase(event)).partition(";")
+        text += f" {moments[id(event)]}" if id(event) in moments else ""
+        line = _event_line(event, text + semicolon + rest, found, at_ns, trace)
+        is_nearest = any(event is one.begin for one in element.faults[:1])
+        lines.append(replace(line, stack=stacks.get(id(event)), is_nearest_fault=is_nearest))
+    return lines, len({id(one.begin) for one in (*faults, *element.other_faults)} - words.keys())
 
 
 def _is_routine(event: Event) -> bool:

@@ -9,13 +9,14 @@ from typing import Any, Final
 
 import msgspec
 
+from reports.element.steps import LOG, MESSAGE, WRITE
 from reports.findings import Card, Line, cards
 from reports.page import ReportData
 from reports.replica_lanes import Lane, lanes
 
 STEPS_MAX: Final = 9
 
-_ROUTINE: Final = ("started", "applied", "vote", "role", "snapshot", "committed", "appended")
+_ROUTINE: Final = ("started", "applied", "vote", "role", "snapshot", "committed", "appended", WRITE, LOG, MESSAGE)
 """Signs of lines that are left out when there are too many, the last of these first."""
 
 

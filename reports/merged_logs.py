@@ -12,6 +12,7 @@ from cluster.trace import Event, Started, Stopped
 from harness.checkers.invariant_names import named_finding
 from reports.byte_text import line_text
 from reports.finding_faults import with_both_ends
+from reports.element.steps import LOG
 from reports.findings import Card
 from reports.node_log import NodeLog, Piece, Room
 from reports.wording import counted, event_phrase
@@ -142,7 +143,7 @@ def _finding(card: Card, at_us: int) -> LogRow:
 
 def _events(cards: Sequence[Card], trace: Sequence[Event]) -> list[LogRow]:
     """Return the rows of faults and starts, and of what led to the first finding."""
-    lines = [line for card in cards[:1] for line in card.lines]
+    lines = [line for card in cards[:1] for line in card.lines if line.sign != LOG]
     told = {(line.at_us, line.who) for line in lines}
     words = with_both_ends(trace, trace)
     events = [

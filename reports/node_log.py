@@ -96,6 +96,14 @@ class NodeLog:
                 offsets[line] = log.seek(offset)
         return offsets
 
+    def blocks(self, start: int, end: int) -> Iterator[Piece]:
+        """Yield the bytes between two offsets. A block ends with a line, unless that is huge."""
+        with self._path.open("rb") as log:
+            log.seek(start)
+            while (offset := log.tell()) < end and (block := log.read(min(BLOCK_BYTES, end - offset))):
+                rest = b"" if block.endswith(b"\n") else log.readline(BLOCK_BYTES)
+                yield Piece(offset, block + rest)
+
     def _bytes(self, offset: int, size: int) -> bytes:
         with self._path.open("rb") as log:
             log.seek(offset)

@@ -13,6 +13,7 @@ import msgspec
 
 from cluster.worlds.activity import Activity, DiskCall, Message
 from reports.byte_text import data_text, line_text
+from reports.element.steps import LOG, MESSAGE, WRITE
 from reports.findings import Card
 from reports.sequence_records import (
     CLIENTS,
@@ -84,7 +85,7 @@ def diagram(card: Card, activity: Activity, nodes: Sequence[str]) -> Diagram:
     }
     since_us = moments_us(card)[0]
     for place, line in enumerate(card.lines):
-        if since_us <= line.at_us <= card.at_us:
+        if since_us <= line.at_us <= card.at_us and line.sign not in (LOG, MESSAGE, WRITE):
             who = CLIENTS if line.who.startswith("client ") else line.who
             text = f"{line.who}: {line.text}" if line.who else line.text
             rows[line.at_us, _LAST + place] = Row(

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from cluster.worlds.activity import Activity, DiskCall, Message, Record
+from reports.element.steps import LOG, MESSAGE, WRITE
 from reports.findings import Card
 
 CLIENTS: Final = "clients"
@@ -34,7 +35,8 @@ class Numbered(NamedTuple):
 
 def moments_us(card: Card) -> list[int]:
     """Return the times that a diagram is drawn around. Changes of the leader are seen too late."""
-    lines = [line for line in card.lines if line.sign != "role" and line.at_us <= card.at_us]
+    skipped = ("role", LOG, MESSAGE, WRITE)
+    lines = [line for line in card.lines if line.sign not in skipped and line.at_us <= card.at_us]
     return sorted({card.at_us, *(line.at_us for line in lines)})
 
 

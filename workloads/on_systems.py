@@ -77,7 +77,7 @@ from workloads.promise.checker import PromiseChecker, definition_in
 from workloads.promise.definition import Definition
 from workloads.promise.ending import Ending, patience_ns, watch_ns
 from workloads.promise.load import Load
-from workloads.recognisable import value_base
+from workloads.recognisable import value_base, with_large_values
 from workloads.stuck_keys import KeyWrites, LastWrite
 from workloads.system_client import Carry, Clients, NodeCaller, SystemClient
 from workloads.system_loads import (
@@ -564,6 +564,8 @@ def _with_hooks(
     run only the first workload has those.
     """
     load = workload.generator if variant.load is None else variant.load(workload.options)
+    if variant.checker is not None:
+        load = with_large_values(load, workload.name, clients.rules, is_joint=clients.is_joint)
     methods = frozenset() if clients.first else clients.methods
     compares = "local_state" in methods and nodes > 1
     checkers: list[Checker] = [NodeAgreement()] if compares else []

@@ -23,6 +23,8 @@ from harness.scenario import EVERYDAY_RULES, NEWEST_RULES, STORY_RULES
 from workloads.promise.asserts import name_of_assert, skips_asserts
 from workloads.promise.calls import CallLog, Moment, call_of
 from workloads.promise.definition import Definition
+from workloads.recognisable import FOLLOWED
+from workloads.promise.offenders import offending_values
 from workloads.promise.parts import Rule
 from workloads.promise.relapses import Relapses
 from workloads.promise.rules import Breach, Polling, PromiseMistake, Unmet, Wait, breach_of
@@ -275,5 +277,8 @@ class _Judge:
                     f"`{statement}` is accepted, and keeps other asserts of the rule {rule.name} "
                     "from running; split the rule, so that this assert has one of its own"
                 )
+        if not self._run.is_cut_off:  # that check only decides whether the run goes on
+            writes = [call_of(one) for one in self._operations if not is_read(one.argument)]
+            fields[FOLLOWED] = offending_values(breach.error, writes)
         invariant = _words(rule).replace(" ", "-")
         self.evidence.append(finding(self._definition.name, invariant, what, **fields))

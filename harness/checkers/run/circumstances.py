@@ -108,7 +108,7 @@ class FaultsBefore:
 
 def with_earlier_losses(verdict: Verdict, trace: Sequence[Event]) -> Verdict:
     """Return the verdict of any checker. Each violation that names no unsynced files yet gets all
-    from which a power loss had taken something by then.
+    from which a power loss had taken something by then; one about a node gets only its files.
     """
     if verdict.valid is not False:
         return verdict
@@ -117,6 +117,7 @@ def with_earlier_losses(verdict: Verdict, trace: Sequence[Event]) -> Verdict:
     def with_files(found: dict[str, Any]) -> dict[str, Any]:
         at_ns = found.get("time_ns", -1)
         earlier = [one for one in losses if at_ns in (None, -1) or one.at_ns <= at_ns]
+        earlier = [one for one in earlier if found.get("node") in (None, "", one.node)]
         names = [name for one in earlier for name in one.names]
         files = found.get(UNSYNCED) or [*dict.fromkeys([*_files(earlier), *names])]
         return {**found, UNSYNCED: files} if files else found

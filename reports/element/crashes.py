@@ -1,0 +1,75 @@
+"""What is known about each crash: at which message it came, and where the program stood."""
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import msgspec
+
+from cluster.trace import Event, Stopped
+from harness.checkers.run.message_crashes import AT_MESSAGES
+from harness.history.operation import NEMESIS, Operation
+from harness.records.explanation import CrashStack, Frame
+
+FRAMES_MAX: Final = 6
+_LIBRARY_FRAMES: Final = 2
+"""Shown after the user's own frames."""
+
+
+class Stack(msgspec.Struct, frozen=True):
+    """The frames that a page shows, as text; `remark` counts the rest, or says why it has none."""
+
+    own: list[str]
+    others: list[str]
+    remark: str
+
+
+def episodes(history: Sequence[Operation]) -> list[tuple[int, int, dict[str, Any]]]:
+    """Return when each operation of the nemesis began and ended, and its fields at both ends."""
+    found = []
+    begun: Operation | None = None
+    for one in (one for one in history if one.process == NEMESIS):
+        if begun is None or begun.f != one.f:
+            begun = one
+            continue
+        if isinstance(one.value, dict):
+            given = begun.value if isinstance(begun.value, dict) else {}
+            found.append((begun.time_ns, one.time_ns, given | one.value))
+        begun = None
+    return found
+
+
+def crash_moments(history: Sequence[Operation], trace: Sequence[Event]) -> dict[int, str]:
+    """Return ``just after the send of ...`` for the crashes at messages, by the ids of events."""
+    moments = {}
+    for _, _, episode in episodes(history):
+        for at_ns, words, *_ in episode.get(AT_MESSAGES, ()):
+            node, _, moment = words.partition(" crashed ")
+            moments[id(_crash_near(node, at_ns, trace))] = moment
+    return moments
+
+
+def crash_stacks(stacks: Sequence[CrashStack], trace: Sequence[Event]) -> dict[int, Stack]:
+    """Return the stacks of crashes, by the ids of their events."""
+    return {id(_crash_near(one.node, one.time_ns, trace)): _shown(one) for one in stacks}
+
+
+def _crash_near(node: str, at_ns: int, trace: Sequence[Event]) -> Event | None:
+    ends = [one for one in trace if isinstance(one, Stopped) and one.node == node]
+    crashes = [one for one in ends if one.cause in ("kill", "power")]
+    return min(crashes, key=lambda one: abs(one.at_ns - at_ns), default=None)
+
+
+def _shown(stack: CrashStack) -> Stack:
+    own = [_frame_text(one) for one in stack.frames if one.is_own][:FRAMES_MAX]
+    others = [_frame_text(one) for one in stack.frames if not one.is_own]
+    others = others[: _LIBRARY_FRAMES if own else FRAMES_MAX]
+    more = len(stack.frames) - len(own) - len(others)
+    if not stack.frames:
+        return Stack([], [], f"no stack: {stack.why_missing}")
+    return Stack(own, others, f"and {more:,} more in explanation.json" if more else "")
+
+
+def _frame_text(frame: Frame) -> str:
+    place = f"{frame.file}:{frame.line}" if frame.line else frame.file
+    text = f"in {frame.function} ({place})" if place else f"in {frame.function}"
+    return f"{text}: {frame.source.strip()}" if frame.source else text

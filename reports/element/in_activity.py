@@ -1,0 +1,110 @@
+"""The messages and writes of a simulated run that carry a value, and the fate of each write."""
+
+import re
+from typing import Final
+
+from cluster.worlds.activity import Activity, DiskCall, Message
+from reports.byte_text import inflated
+from reports.element.needle import Needle
+from reports.element.steps import MESSAGE, WRITE, Mentions, Step
+from reports.wording import duration_phrase, time_phrase
+
+_CLIENTS: Final = "clients"
+_SLOW_NS: Final = 100_000_000
+_READABLE: Final = re.compile(rb"[\t\n\r -~]{3,}")
+_LENGTHS_OF_REDIS: Final = re.compile(rb"(?m)^[$*]\d+\r\n")
+_PARSE: Final = re.compile(rb"(?s)P\0...([^\0]+)\0([^\0]+)")
+_BIND: Final = re.compile(rb"(?s)B\0...\0([^\0]+)")
+"""A client of PostgreSQL sends the text of a statement once, and from then on only its name."""
+
+
+def search_activity(
+    activity: Activity, needle: Needle, span_ns: tuple[int, int], mentions: Mentions
+) -> dict[str, Step]:
+    """Add what carries the value in this time to `mentions`; return the last message of each node.
+
+    Messages from and to clients are left out, because the operations stand for them.
+    """
+    since_ns, until_ns = span_ns
+    writes = _UnsyncedWrites()
+    statements: dict[tuple[str, bytes], bytes] = {}
+    last: dict[str, Message] = {}
+    for record in activity.between(-activity.began_ns, until_ns):
+        data = needle.spelled_in(inflated(record.data)) if record.at_ns >= since_ns else b""
+        if isinstance(record, DiskCall):
+            writes.see(record)
+            if data and record.operation == "write":
+                text = f"wrote to {record.path}: {_text(data, record)}"
+                if mentions.add(step := Step(record.at_ns, record.node, WRITE, text)):
+                    writes.watch(record, step)
+        elif _CLIENTS not in (record.node, record.receiver):
+            if parse := _PARSE.match(record.data):
+                statements[record.node, parse[1]] = parse[2]
+            if record.data and record.at_ns >= last.get(record.node, record).at_ns:
+                last[record.node] = record
+            if data:
+                mentions.add(_sent("sent", record, data, statements))
+    writes.end()
+    return {
+        node: _sent("sent its last message", one, one.data, statements) for node, one in last.items()
+    }
+
+
+def _sent(
+    verb: str, message: Message, data: bytes, statements: dict[tuple[str, bytes], bytes]
+) -> Step:
+    if bind := _BIND.match(data):
+        data = statements.get((message.node, bind[1]), bind[1]) + data[bind.end() :]
+    text = f"{verb} to {message.receiver}: {_text(data, message)}"
+    if message.delay_ns < 0:
+        text += "; it never arrived"
+    elif message.delay_ns >= _SLOW_NS:
+        text += f"; it arrived {duration_phrase(message.delay_ns)} later"
+    return Step(max(0, message.at_ns), message.node, MESSAGE, text, message.receiver)
+
+
+def _text(data: bytes, record: Message | DiskCall) -> str:
+    parts = _READABLE.findall(_LENGTHS_OF_REDIS.sub(b"", data))
+    text = " ".join(" · ".join(part.decode() for part in parts).split())
+    return text + "…" * (len(record.data) < record.size) if text else f"{record.size:,} bytes"
+
+
+class _UnsyncedWrites:
+    """Follows writes through the later calls of their disks, and adds their fate to their text."""
+
+    def __init__(self) -> None:
+        self._written: dict[tuple[str, str], list[tuple[DiskCall, Step]]] = {}
+        self._covered: set[Step] = set()
+        """A sync covers only what was written before it began."""
+
+    def watch(self, write: DiskCall, step: Step) -> None:
+        self._written.setdefault((write.node, write.path), []).append((write, step))
+
+    def see(self, call: DiskCall) -> None:
+        file = (call.node, call.path)
+        if call.operation == "sync_begins":
+            self._covered.update(step for _, step in self._written.get(file, ()))
+        elif call.operation == "fsync":
+            for write, step in self._written.pop(file, ()):
+                is_inside = not call.size or 0 <= write.offset - call.offset < call.size
+                if step in self._covered and is_inside:
+                    step.text += f"; synced {duration_phrase(call.at_ns - step.at_ns)} later"
+                else:
+                    self._written.setdefault(file, []).append((write, step))
+        elif call.operation in ("rename", "unlink"):
+            for _, step in self._written.pop(file, ()):
+                step.text += f"; not synced when the file was removed at {time_phrase(call.at_ns)}"
+            if moved := self._written.pop((call.node, call.source), None):
+                self._written[file] = moved
+        elif call.operation in ("power_loss", "settled"):
+            files = [one for one in self._written if one[0] == call.node]
+            for _, step in (pair for one in files for pair in self._written.pop(one)):
+                if call.operation == "settled":
+                    step.text += f"; stored with the whole disk at {time_phrase(call.at_ns)}"
+                else:
+                    step.text += f"; not synced at the power loss at {time_phrase(call.at_ns)}"
+                    step.lost_ns = call.at_ns
+
+    def end(self) -> None:
+        for _, step in (pair for pairs in self._written.values() for pair in pairs):
+            step.text += "; not synced"

@@ -1,0 +1,104 @@
+"""The operations of a story, and their answers, cut to the part that matters."""
+
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from cluster.node_names import service_of
+from harness.history.joint import plain_name, workload_of
+from harness.history.operation import NEMESIS, Operation
+from harness.history.promised import ARGS, RESULT, call_words, is_call, is_read
+from reports.element.subject import accesses
+from reports.finding_operations import Named
+from reports.wording import compact, counted
+from workloads.recognisable import Scalar, is_recognisable, scalars
+
+_ITEMS_SHOWN: Final = 3
+
+
+def operations_like(wrong: Operation | None, history: Sequence[Operation], *, by_store: bool) -> Iterator[Named]:
+    """Yield the completed operations of the workload, and of the store, that `wrong` is of."""
+    invoked: dict[int, Operation] = {}
+    for one in history:
+        if one.process == NEMESIS or (wrong and workload_of(one.f) != workload_of(wrong.f)):
+            continue
+        if one.type == "invoke":
+            invoked[one.process] = one
+        elif not (wrong and by_store) or service_of(one.node) == service_of(wrong.node):
+            yield Named(invoked.pop(one.process, one), one)
+
+
+def is_request(one: Named, value: Scalar) -> bool:
+    """Return whether an operation writes `value`, or takes it out of a queue."""
+    ended = one.ended
+    if is_call(ended.value):
+        return not is_read(ended.value) and value in _values_of_call(ended)
+    if plain_name(ended.f) in ("add", "dequeue"):
+        return bool(ended.value == value)
+    return any(
+        access.is_write and (value in access.values or value == str(access.key))
+        for access in accesses(one.invoked)
+    )
+
+
+def other_names(value: Scalar, requests: Sequence[Named]) -> list[Scalar]:
+    """Return what else only the first request has, such as an id that the program has given it."""
+    if not requests or not is_call(call := requests[0].ended.value):
+        return []
+    result = call.get(RESULT)
+    is_id = isinstance(result, int | str) and any(map(str.isdigit, str(result)))
+    numbers = [one for one in call[ARGS] if type(one) is int] if result == value else []
+    names = [*numbers, result] if is_id else numbers
+    return [one for one in names if one != value and is_recognisable(one)]
+
+
+def turning_reads(value: Scalar, wrong: Named, operations: Sequence[Named]) -> list[Named]:
+    """Return the last read of a promise that still had `value`, and the first that lacked it."""
+    call, later = wrong.ended.value, wrong
+    if not is_read(call) or value in scalars(call.get(RESULT)):
+        return []
+    for one in reversed(operations):
+        ended = one.ended
+        is_earlier = ended.type == "ok" and ended.time_ns < wrong.ended.time_ns
+        if is_earlier and (ended.f, one.invoked.value) == (wrong.ended.f, wrong.invoked.value):
+            if value in scalars(ended.value.get(RESULT)):
+                return [one, later]
+            later = one
+    return []
+
+
+def answer_phrase(ended: Operation, value: Scalar) -> str:
+    """Return what a long answer has of `value`; ``""`` if it can be shown as it is."""
+    if ended.type != "ok":
+        return ""
+    if is_call(ended.value):
+        result = ended.value.get(RESULT)
+        is_asked_for = value in scalars(ended.value[ARGS])
+        if not isinstance(result, list | dict) or (is_asked_for and value not in scalars(result)):
+            return ""
+        call = call_words(plain_name(ended.f), ended.value)
+        return f"{call} at {ended.node} returned {_part_with(value, result)}"
+    if plain_name(ended.f) != "txn" or not compact(ended.value).endswith("…"):
+        return ""
+    steps = [
+        f"{'append to' if one.is_write else 'read of'} {one.key}: "
+        + (f"({_part_with(value, one.values)})" if one.values[_ITEMS_SHOWN:] else str(one.values))
+        for one in accesses(ended)
+    ]
+    return f"ok {ended.f} at {ended.node}: {', '.join(steps)}" if 0 < len(steps) <= 8 else ""
+
+
+def _part_with(value: Scalar, answer: list[Any] | dict[Any, Any]) -> str:
+    while isinstance(answer, dict) and len(answer) == 1:  # an envelope, or the tag of a type
+        [(key, inner)] = answer.items()
+        if key == str(value) or not isinstance(inner, list | dict):
+            break
+        answer = inner
+    items = [{key: one} for key, one in answer.items()] if isinstance(answer, dict) else answer
+    having = [item for item in items if str(value) in map(str, scalars(item))]
+    there = {0: "is missing", 1: "is among them"}.get(len(having), f"is there {len(having)} times")
+    rows = ", ".join(compact(item) for item in having[:_ITEMS_SHOWN] if item != value)
+    return f"{counted(len(items), 'item')}; {compact(value)} {there}" + (rows and f": {rows}")
+
+
+def _values_of_call(ended: Operation) -> Iterator[Scalar]:
+    return scalars([ended.value[ARGS], ended.value.get(RESULT)])

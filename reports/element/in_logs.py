@@ -1,0 +1,41 @@
+"""The lines of logs for a story. The stored logs are masked already."""
+
+from itertools import islice
+from typing import Final
+
+from reports.byte_text import line_text
+from reports.element.needle import Needle
+from reports.element.steps import LOG, Mentions, Step
+from reports.node_log import NodeLog, Room
+
+_LAST_LINES: Final = Room(lines=3, size=2000)
+_UNTIMED_MAX: Final = 3
+
+
+def search_log(log: NodeLog, needle: Needle, span_ns: tuple[int, int], mentions: Mentions) -> None:
+    """Add the lines of this time that name the value to `mentions`."""
+    since_ns, until_ns = span_ns
+    for offset, block in log.blocks(log.offset_at(since_ns - 1), log.offset_at(until_ns)):
+        for at, line in needle.lines_in(block):
+            text = f"logged: {line_text(line)}"
+            mentions.add(Step(log.time_of(offset + at), log.node, LOG, text))
+
+
+def untimed_lines(log: NodeLog, needle: Needle) -> list[str]:
+    """Return remarks with the first such lines of a log whose times were not recorded."""
+    lines = (line for _, block in log.blocks(0, log.size) for _, line in needle.lines_in(block))
+    remarks = [
+        f"At an unknown time, {log.node} logged: {line_text(line)}"
+        for line in islice(lines, _UNTIMED_MAX)
+    ]
+    more = sum(1 for _ in lines)
+    return [*remarks, f"The log of {log.node} has {more:,} more."] if more else remarks
+
+
+def last_lines(log: NodeLog, until_ns: int) -> list[Step]:
+    """Return how the log ended at `until_ns`."""
+    return [
+        Step(max(0, log.time_of(offset)), log.node, LOG, f"its log ends with: {line_text(data)}")
+        for offset, data in log.before(log.offset_at(until_ns), _LAST_LINES)
+        if data.strip()
+    ]

@@ -1,0 +1,46 @@
+"""The story of a card in a few lines, for the terminal."""
+
+from typing import Final
+
+from reports.element.steps import LOG, MESSAGE, STALL, WRITE
+from reports.findings import Card, Line
+
+LINES_MAX: Final = 8
+_TEXT_MAX: Final = 120
+_OUTCOMES: Final = ("ok", "info", "fail")
+
+
+def short_story(card: Card) -> list[str]:
+    """Return a heading and the most telling lines; nothing without an element or a stack."""
+    lines = [line for line in card.lines if line.sign != "invoke"]
+    if not card.subject:
+        lines = [line for line in lines if line.stack and line.stack.own][-1:]
+    if not lines:
+        return []
+    fault = next((line for line in lines if line.is_nearest_fault), lines[-1])
+    request = next((line for line in lines if line.sign in _OUTCOMES), None)
+
+    def rank(line: Line) -> tuple[int, int]:
+        distance_us = abs(line.at_us - fault.at_us)
+        if line.here or line is fault or line is request or line.sign == STALL:
+            return 0, distance_us
+        if line.sign in (LOG, MESSAGE, WRITE):
+            return (1 if line.who == fault.who else 2), distance_us
+        return (2 if line.sign in ("stopped", *_OUTCOMES) else 3), distance_us
+
+    kept = {*map(id, sorted(lines, key=rank)[:LINES_MAX])}
+    shown = [line for line in lines if id(line) in kept]
+    width = max(len(line.who or "network") for line in shown)
+    told = [f"{card.subject or 'the last crash'} ({len(shown)} of {len(card.lines)} lines of the report)"]
+    for line in shown:
+        start = f"{line.at_us / 1e6:8.3f} s  {line.who or 'network':<{width}}  "
+        told.append(start + _cut(line.text))
+        if line.stack and line.stack.own:
+            told.append(" " * len(start) + _cut(line.stack.own[0]))
+    return told
+
+
+def _cut(text: str) -> str:
+    """Leave out the middle, because the end tells the fate of a write."""
+    text, half = " ".join(text.split()), _TEXT_MAX // 2
+    return text if len(text) <= _TEXT_MAX else f"{text[:half]}…{text[-half:]}"

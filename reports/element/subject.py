@@ -1,0 +1,84 @@
+"""Chooses the value that the story of a finding follows."""
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from harness.history.joint import plain_name
+from harness.history.operation import READ_BACK, SPARE_WRITE, Operation
+from harness.history.promised import ARGS, is_call
+from reports.finding_operations import Named, compared_operations
+from reports.wording import compact
+from workloads.recognisable import FOLLOWED, Scalar, scalars
+
+
+class Subject(NamedTuple):
+    """A `value`, and its name in a heading."""
+
+    value: Scalar
+    name: str
+
+
+class Access(NamedTuple):
+    """The values that an operation has written to a key, or read from it."""
+
+    key: Any
+    values: list[Scalar]
+    is_write: bool
+
+
+def subject_of(found: Mapping[str, Any], named: Sequence[Named]) -> Subject | None:
+    """Return what a finding is about; None if it is about no single value, as for a wrong sum."""
+    # Earlier releases have named jobs only in words.
+    job = re.search(r"\bjobs? (\d+)", str(found.get("what")))
+    if job and found.get("checker") == "jobs":
+        return Subject(int(job[1]), f"job {job[1]}")
+    for value in scalars(found.get(FOLLOWED)):
+        return Subject(value, compact(value))
+    for value in scalars(found.get("element")):
+        return Subject(value, f"element {compact(value)}")
+    pair = compared_operations(found, named)
+    if pair and is_call(call := pair[1].ended.value):
+        return next((Subject(one, compact(one)) for one in scalars(call[ARGS])), None)
+    for key, value in _disputed([*pair[::-1], *(one for one in named if one not in pair)]):
+        name = f"element {value}" if key is None else f"the value {value} of the key {key}"
+        return Subject(value, name)
+    return next((Subject(key, f"the key {key}") for key in scalars(found.get("key"))), None)
+
+
+def accesses(operation: Operation) -> list[Access]:
+    """Return what an operation on registers, lists or a queue does; nothing for any other."""
+    match plain_name(operation.f), operation.value:
+        case "txn", [*steps] if all(isinstance(one, list | tuple) and one[2:] for one in steps):
+            return [Access(one[1], [*scalars(one[2])], one[0] != "r") for one in steps]
+        case "cas", [key, [old, new]]:
+            return [
+                Access(key, [*scalars(old)], is_write=False),
+                Access(key, [*scalars(new)], is_write=True),
+            ]
+        case f, [str(key), value] if f in ("read", "write", READ_BACK, SPARE_WRITE):
+            return [Access(key, [*scalars(value)], f in ("write", SPARE_WRITE))]
+        case "write", {"key": key, "value": value}:
+            return [Access(key, [*scalars(value)], is_write=True)]
+        case "enqueue" | "dequeue" as f, value:
+            return [Access(None, [*scalars(value)], f == "enqueue")]
+    return []
+
+
+def _disputed(named: Sequence[Named]) -> Iterator[tuple[Any, Scalar]]:
+    """Yield keys and values: first those read twice, then those that a read lacks, then any."""
+    operations = {id(one): one for one in named}.values()
+    done = [
+        (one, access) for one in operations for access in accesses(one.ended) or accesses(one.invoked)
+    ]
+    reads = [(one, access) for one, access in done if not access.is_write]
+    dequeued = [value for _, read in reads if read.key is None for value in read.values]
+    for key, values in [(None, dequeued), *((read.key, read.values) for _, read in reads)]:
+        yield from ((key, value) for value, times in Counter(values).items() if times > 1)
+    for reader, read in reads:
+        seen = {*read.values, *dequeued}
+        for other, access in done:
+            if other is not reader and access.key == read.key:
+                yield from ((read.key, value) for value in access.values if value not in seen)
+    yield from ((access.key, value) for _, access in done for value in access.values[-1:])

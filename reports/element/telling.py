@@ -1,0 +1,208 @@
+"""Puts the story of an element together from all records of a run."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from cluster.trace import Fault, Stopped
+from cluster.worlds.activity import DATA_BYTES
+from harness.history.paired import NEVER
+from harness.history.promised import is_call
+from reports.element.crashes import episodes
+from reports.element.in_activity import search_activity
+from reports.element.in_history import is_request, operations_like, other_names, turning_reads
+from reports.element.in_logs import last_lines, search_log, untimed_lines
+from reports.element.needle import Needle
+from reports.element.steps import LOG, MESSAGE, STALL, WRITE, Mentions, Step
+from reports.element.subject import Subject, subject_of
+from reports.fault_spans import PairedFault, paired_faults
+from reports.finding_context import Context
+from reports.finding_operations import Named
+from reports.wording import compact
+from workloads.recognisable import FOLLOWED, is_recognisable
+
+_REQUESTS_MAX: Final = 4
+_FAULTS_MAX: Final = 4
+_SILENT_NODES_MAX: Final = 4
+_SOON_NS: Final = 1_000_000_000
+_LOG_LAG_NS: Final = 100_000_000
+"""In real time, the length of a log is sampled, so a line may get a later time than it had."""
+_NOUNS: Final = {LOG: "more log line", MESSAGE: "more message", WRITE: "more write"}
+_NO_VALUE: Final = (
+    "No single value can be followed, because the failed assertion has none that a call has "
+    "written. Name the offending value in the message of the assert to get its story."
+)
+
+
+class ElementStory(msgspec.Struct, frozen=True, kw_only=True):
+    """What a card gets beside the operations of its finding. `faults` has the nearest first, and
+    `other_faults` are the rest of that time. `remarks` say what could not be seen.
+    """
+
+    subject: Subject | None = None
+    operations: list[Named] = []
+    steps: list[Step] = []
+    faults: list[PairedFault] = []
+    other_faults: list[PairedFault] = []
+    left_out: dict[str, int] = {}
+    remarks: list[str] = []
+
+
+def element_story(
+    found: Mapping[str, Any], named: Sequence[Named], at_ns: int, context: Context
+) -> ElementStory:
+    """Return the story of a finding that was seen at `at_ns`; it is empty without an element."""
+    subject = subject_of(found, named)
+    if subject is None:
+        return _without_subject(found, named, at_ns, context)
+    value, wrong = subject.value, named[-1].ended if named else None
+    # No operation shows that a queue has lost an element.
+    until_ns = NEVER if at_ns < 0 or found.get("invariant") == "lost" else at_ns
+    operations = [*operations_like(wrong, context.history, by_store="store" in found)]
+    requests = [
+        one for one in operations if one.invoked.time_ns <= until_ns and is_request(one, value)
+    ]
+    shown = requests[-_REQUESTS_MAX:]
+    since_ns = min((one.invoked.time_ns for one in shown), default=0)
+    later = [one for one in operations if one.ended.time_ns >= since_ns]
+    reads = turning_reads(value, named[-1], later) if named else []
+    needle = Needle([value, *other_names(value, requests)])
+    mentions, last_messages = _search(needle, since_ns, until_ns, context)
+    steps = mentions.chosen()
+    hidden = mentions.counts - Counter(step.sign for step in steps)
+    left_out = {_NOUNS[sign]: count for sign, count in hidden.items()}
+    touches = [Step(end.time_ns, one.ended.node, "", "") for one in (*shown, *reads) for end in one]
+    faults, others = _faults([*touches, *steps], mentions, (since_ns, until_ns), context)
+    if _is_overdue(found):
+        stall, causes = _stall(until_ns, context)
+        faults += [one for one in causes if all(one.begin is not own.begin for own in faults)]
+        served = {one.ended.node for one in shown}
+        steps += [*stall, *_last_signs(mentions, last_messages, served, until_ns, context)]
+    return ElementStory(
+        subject=subject,
+        operations=[*shown, *reads],
+        steps=steps,
+        faults=faults,
+        other_faults=others,
+        left_out=left_out | {"earlier request": len(requests) - len(shown)},
+        remarks=[*_remarks(subject, needle, mentions, since_ns, context)],
+    )
+
+
+def _without_subject(
+    found: Mapping[str, Any], named: Sequence[Named], at_ns: int, context: Context
+) -> ElementStory:
+    is_of_rule = "(rule: " in str(found.get("what")) and all(is_call(one.ended.value) for one in named)
+    if FOLLOWED not in found and not is_of_rule:
+        return ElementStory()
+    remark = _NO_VALUE if FOLLOWED in found else "This run has not kept the values of the assertion."
+    until_ns = NEVER if at_ns < 0 else at_ns
+    faults = [one for one in paired_faults(context.trace)[::-1] if one.begin.at_ns <= until_ns]
+    steps = []
+    if _is_overdue(found):
+        served = {one.ended.node for one in named}
+        steps = [*_stall(until_ns, context)[0], *_last_signs(Mentions(), {}, served, at_ns, context)]
+    return ElementStory(
+        steps=steps, faults=faults[:_FAULTS_MAX], other_faults=faults[_FAULTS_MAX:], remarks=[remark]
+    )
+
+
+def _is_overdue(found: Mapping[str, Any]) -> bool:
+    """The words tell it in the runs of all releases."""
+    return "after a wait of " in str(found.get("what"))
+
+
+def _search(
+    needle: Needle, since_ns: int, until_ns: int, context: Context
+) -> tuple[Mentions, dict[str, Step]]:
+    """Return the steps that name a value, and the last message of each node."""
+    mentions = Mentions()
+    lag_ns = 0 if context.simulated else _LOG_LAG_NS
+    for log in context.logs:
+        if log.times is not None:
+            search_log(log, needle, (since_ns - lag_ns, until_ns + lag_ns), mentions)
+    if context.activity is None:
+        return mentions, {}
+    return mentions, search_activity(context.activity, needle, (since_ns, until_ns), mentions)
+
+
+def _faults(
+    steps: Sequence[Step], mentions: Mentions, span_ns: tuple[int, int], context: Context
+) -> tuple[list[PairedFault], list[PairedFault]]:
+    """Return the faults that came soonest after their node had handled the value, and the others.
+
+    A node may handle it unseen. So the fault of any node counts if it came soon after a step, or
+    if the world shows no messages.
+    """
+    handlers = {*mentions.last_ns, *(step.node for step in steps)}
+
+    def distance_ns(fault: PairedFault) -> int:
+        begin = fault.begin
+        hit = {begin.node}
+        if isinstance(begin, Fault):
+            hit.update(begin.target.replace(">", " ").split())
+        distances_ns = [NEVER]
+        for step in steps:
+            is_own = bool(hit & ({step.node, step.peer} - {""}))
+            after_ns = begin.at_ns - step.at_ns
+            is_loss = step.lost_ns >= 0 and abs(step.lost_ns - begin.at_ns) < _LOG_LAG_NS
+            if is_own and is_loss and isinstance(begin, Stopped):
+                return 0
+            if fault.touches(step.at_ns, step.at_ns) and after_ns < 0:
+                after_ns = min(-after_ns, _SOON_NS // 2)
+            may_matter = hit & handlers or after_ns < _SOON_NS or not mentions.counts[MESSAGE]
+            if after_ns >= 0 and may_matter:
+                distances_ns.append(after_ns if is_own else after_ns + _SOON_NS)
+        return min(distances_ns)
+
+    during = [one for one in paired_faults(context.trace) if one.touches(*span_ns)]
+    during.sort(key=distance_ns)
+    nearest = [one for one in during[:_FAULTS_MAX] if distance_ns(one) < NEVER]
+    return nearest, during[len(nearest) :]
+
+
+def _stall(until_ns: int, context: Context) -> tuple[list[Step], list[PairedFault]]:
+    """Return after which episode work stood still, and its last faults; or else those of the run."""
+    faults = [one for one in paired_faults(context.trace) if one.begin.at_ns <= until_ns]
+    for began_ns, ended_ns, episode in episodes(context.history):
+        if episode.get("is_overdue") and ended_ns <= until_ns:
+            name = episode.get("entry") or "; ".join(episode.get("steps", ()))
+            step = Step(ended_ns, "nemesis", STALL, f"work is overdue after the episode: {name}")
+            return [step], [one for one in faults if one.touches(began_ns, ended_ns)][-2:]
+    return [], faults[-1:]
+
+
+def _last_signs(
+    mentions: Mentions, messages: Mapping[str, Step], served: set[str], until_ns: int, context: Context
+) -> list[Step]:
+    """Return the last lines and messages of the nodes that never got to the value, or no further."""
+    signs = {log.node: last_lines(log, until_ns) for log in context.logs if log.times}
+    for node, message in messages.items():
+        signs.setdefault(node, []).append(message)
+    stopped = [
+        steps
+        for node, steps in signs.items()
+        if steps and (node not in served or len(signs) == 1)
+        if max(step.at_ns for step in steps) - _SOON_NS < mentions.last_ns.get(node, NEVER)
+        if mentions.last_ns.get(node, 0) < until_ns - _SOON_NS
+    ]
+    return [step for steps in stopped[:_SILENT_NODES_MAX] for step in steps]
+
+
+def _remarks(
+    subject: Subject, needle: Needle, mentions: Mentions, since_ns: int, context: Context
+) -> Iterator[str]:
+    untimed = [line for log in context.logs if not log.times for line in untimed_lines(log, needle)]
+    yield from untimed
+    if not untimed and not mentions.counts[LOG]:
+        yield f"No log names {compact(subject.value)} in this time."
+    if not is_recognisable(subject.value) and (untimed or mentions.counts):
+        yield f"{compact(subject.value)} is short, so a line may have it by chance."
+    if context.activity is None:
+        yield "This run has no record of messages and writes; the world sim makes one."
+        return
+    yield f"Only the first {DATA_BYTES} bytes of each message and write were searched."
+    if context.activity.dropped_ns > context.activity.began_ns + since_ns:
+        yield "The record of the earliest ones was dropped, because the run was long."

@@ -1,0 +1,23 @@
+"""The records of a run from which the card of a finding is made."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from cluster.trace import Event
+from cluster.worlds.activity import Activity
+from harness.history.operation import Operation
+from harness.records.explanation import CrashStack
+from reports.node_log import NodeLog
+
+
+class Context(msgspec.Struct, frozen=True, kw_only=True):
+    """What the run has stored, and whether it tested a `system`."""
+
+    history: Sequence[Operation]
+    trace: Sequence[Event]
+    system: bool = False
+    simulated: bool = False
+    logs: Sequence[NodeLog] = ()
+    activity: Activity | None = None
+    stacks: Sequence[CrashStack] = ()

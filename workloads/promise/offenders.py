@@ -1,0 +1,112 @@
+"""Finds the values that a failed assertion is about, so that the report can follow one of them.
+
+The operands of the assert are evaluated once more, which is harmless because a rule only judges.
+"""
+
+from __future__ import annotations
+
+import ast
+import linecache
+import re
+import traceback
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
+from itertools import chain
+from types import FrameType
+from typing import Any, Final
+
+from workloads.promise.calls import Call
+from workloads.recognisable import Scalar, is_recognisable, scalars
+
+VALUES_MAX: Final = 5
+_COLLECTIONS: Final = (list, tuple, set, frozenset, type({}.keys()), Mapping)
+
+
+def offending_values(error: AssertionError, writes: Iterable[Call[Any]]) -> list[Scalar]:
+    """Return the values of `writes` that `error` is about, the likeliest first.
+
+    A small number counts only as a member of a collection: elsewhere it may be a count or a sum.
+    """
+    written = Counter(one for call in writes for one in {*scalars([call.args, call.result])})
+    by_text = {str(value): value for value in written}
+    words = [*re.findall(r"[\w@-]+(?:\.[\w@-]+)*", str(error)), *re.findall(r"\d+", str(error))]
+    said = [by_text[word] for word in words if word in by_text]
+    members: list[Any] = []
+    variables: list[Any] = []
+    for frame, line in [*traceback.walk_tb(error.__traceback__)][:0:-1]:
+        scope = {**frame.f_globals, **frame.f_locals}
+        for node in _condition(frame, line):
+            with suppress(Exception):  # the assert may have stopped before this operand
+                members += _odd_members(node, scope)
+            if isinstance(node, ast.Name):
+                value = frame.f_locals.get(node.id)
+                if isinstance(value, Call):
+                    variables += [value.args, value.result]
+                elif isinstance(value, int | str):
+                    variables.append(value)
+    # Of the fields of a row, one that many calls share tells least.
+    odd = [sorted(scalars(row), key=lambda one: (written[one], -len(str(one)))) for row in members]
+    numbers = [one for one in said if isinstance(one, int) and is_recognisable(one)]
+    others = [one for one in scalars([variables, said]) if type(one) is str or is_recognisable(one)]
+    ranked = [*scalars(odd), *sorted(others, key=written.__getitem__)]
+    if len({*numbers}) == 1 or not members:  # otherwise the message may print the whole answer
+        ranked = numbers + ranked
+    return [*dict.fromkeys(one for one in chain(ranked, numbers) if one in written)][:VALUES_MAX]
+
+
+def _condition(frame: FrameType, line: int) -> Iterator[ast.AST]:
+    """Yield all parts of the condition of the assert in `line`."""
+    with suppress(SyntaxError):  # the file is being edited
+        for node in ast.walk(ast.parse("".join(linecache.getlines(frame.f_code.co_filename)))):
+            if isinstance(node, ast.Assert) and node.lineno <= line <= (node.end_lineno or 0):
+                yield from ast.walk(node.test)
+
+
+def _odd_members(node: ast.AST, scope: dict[str, Any]) -> list[Any]:
+    """Return the members of collections that make this part of a condition false."""
+
+    def value_of(part: ast.expr) -> Any:
+        code = compile(ast.fix_missing_locations(ast.Expression(part)), "<assert>", "eval")
+        return eval(code, scope)  # noqa: S307 - a part of the user's rule, which has just run
+
+    odd: list[Any] = []
+    match node:
+        case ast.Compare(left, [ast.In() | ast.NotIn()]) if not value_of(node):
+            odd = [value_of(left)]
+        case ast.Compare(ast.Call(ast.Name("len"), [left]), _, [ast.Call(ast.Name("len"), [right])]):
+            lists = [] if value_of(node) else [value_of(left), value_of(right)]
+            odd = [one for each in lists for one in _surplus(each, {*each})]
+        case ast.Compare(left, [ast.Eq()], [right]):
+            odd = _difference(value_of(left), value_of(right))
+        case (
+            ast.Compare(part, [ast.LtE()], [whole])
+            | ast.Compare(whole, [ast.GtE()], [part])
+            | ast.Call(ast.Attribute(part, "issubset"), [whole])
+            | ast.Call(ast.Attribute(whole, "issuperset"), [part])
+        ):
+            odd = _surplus(value_of(part), value_of(whole))
+        case ast.UnaryOp(ast.Not(), operand):
+            odd = _members(value_of(operand))
+        case ast.Call(ast.Name("all"), [ast.GeneratorExp(test, loops) | ast.ListComp(test, loops)]):
+            item = ast.parse(ast.unparse(loops[-1].target), mode="eval").body
+            pairs = value_of(ast.ListComp(ast.Tuple([item, test], ast.Load()), loops))
+            odd = [one for one, holds in pairs if not holds]
+    return [[one.args, one.result] if isinstance(one, Call) else one for one in odd]
+
+
+def _difference(left: Any, right: Any) -> list[Any]:
+    return _surplus(left, right) + _surplus(right, left)
+
+
+def _surplus(part: Any, whole: Any) -> list[Any]:
+    """Return what `part` has more often than `whole`."""
+    members = _members(part)
+    extra = Counter(map(repr, members)) - Counter(map(repr, _members(whole)))
+    return [one for one in members if repr(one) in extra]
+
+
+def _members(value: Collection[Any]) -> list[Any]:
+    if not isinstance(value, _COLLECTIONS):
+        return []
+    return sorted(value.items() if isinstance(value, Mapping) else value, key=repr)
