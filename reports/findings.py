@@ -15,15 +15,13 @@ from cluster.trace import Applied, Event, Fault, Started, Stopped, WorkLost
 from harness.checkers.finding_order import FindingKind, alike, summary
 from harness.checkers.invariant_names import name_of, named_finding
 from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS, steps_of_loss
-from harness.history.operation import NEMESIS, Operation
-from reports.element.crashes import Stack, crash_moments, crash_stacks
+from harness.history.operation import NEMESIS
+from reports.element.crashes import Stack, crash_stacks
 from reports.element.in_history import answer_phrase
 from reports.element.steps import Step
 from reports.element.subject import Subject
 from reports.element.telling import ElementStory, element_story
 from reports.finding_context import Context
-from workloads.recognisable import FOLLOWED
-from cluster.trace import ZerosLeft
 from reports.finding_faults import (
     FAULTS_MAX,
     faults_in_time,
@@ -57,6 +55,7 @@ from reports.wording import (
     time_phrase,
     zeros_phrase,
 )
+from workloads.recognisable import FOLLOWED
 
 __all__ = ["FINDINGS_MAX", "Card", "Context", "DifferingRow", "Line", "Occurrence", "cards"]
 
@@ -213,7 +212,9 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     left_out = {"more operation": len(named) - len(shown), "more fault": faults_left_out}
     left_out |= element.left_out
     begun = {(one.invoked.process, one.invoked.time_ns) for one in shown}
-    shown += [one for one in element.operations if (one.invoked.process, one.invoked.time_ns) not in begun]
+    shown += [
+        one for one in element.operations if (one.invoked.process, one.invoked.time_ns) not in begun
+    ]
     of_clients = [
         line
         for one in shown
@@ -359,7 +360,11 @@ def _time(found: Mapping[str, Any], operations: Sequence[Named]) -> int:
 
 
 def _operation_lines(
-    found: Mapping[str, Any], one: Named, at_ns: int, trace: Sequence[Event], subject: Subject | None
+    found: Mapping[str, Any],
+    one: Named,
+    at_ns: int,
+    trace: Sequence[Event],
+    subject: Subject | None,
 ) -> list[Line]:
     """Return the lines of an invocation and its completion."""
     ends = [(one.invoked, invocation_phrase(one))] if one.invoked is not one.ended else []
@@ -413,13 +418,10 @@ def _story(
         events += lost_work(events, known_ns, trace)
     words = with_both_ends([*events, *crashes], trace)
     shown = {id(event) for event in (*events, *crashes)}
-    moments = crash_moments(context.history, trace) if context.system else {}
     stacks = crash_stacks(context.stacks, trace)
     lines = []
     for event in (one for one in trace if id(one) in shown or id(one) in words):
-        text, semicolon, rest = (words.get(id(event)) or event_phrase(event)).partition(";")
-        text += f" {moments[id(event)]}" if id(event) in moments else ""
-        line = _event_line(event, text + semicolon + rest, found, at_ns, trace)
+        line = _event_line(event, words.get(id(event)) or event_phrase(event), found, at_ns, trace)
         is_nearest = any(event is one.begin for one in element.faults[:1])
         lines.append(replace(line, stack=stacks.get(id(event)), is_nearest_fault=is_nearest))
     return lines, len({id(one.begin) for one in (*faults, *element.other_faults)} - words.keys())

@@ -16,7 +16,18 @@ from reports.replica_lanes import Lane, lanes
 
 STEPS_MAX: Final = 9
 
-_ROUTINE: Final = ("started", "applied", "vote", "role", "snapshot", "committed", "appended", WRITE, LOG, MESSAGE)
+_ROUTINE: Final = (
+    "started",
+    "applied",
+    "vote",
+    "role",
+    "snapshot",
+    "committed",
+    "appended",
+    WRITE,
+    LOG,
+    MESSAGE,
+)
 """Signs of lines that are left out when there are too many, the last of these first."""
 
 

@@ -8,6 +8,7 @@ import msgspec
 
 from cluster.worlds.activity import ACTIVITY, Activity
 from harness.records.coverage_files import coverage_file
+from harness.records.explanation import read_explanation
 from harness.run_result import RunResult
 from harness.store import RunFolder
 from reports.node_log import NodeLog
@@ -24,6 +25,7 @@ def read_run(folder: RunFolder) -> ReportData:
         coverage=coverage_file(folder).exists(),
         logs=_logs(folder),
         activity=_activity(folder),
+        explanation=read_explanation(folder.path),
     )
 
 

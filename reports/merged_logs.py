@@ -11,8 +11,8 @@ import msgspec
 from cluster.trace import Event, Started, Stopped
 from harness.checkers.invariant_names import named_finding
 from reports.byte_text import line_text
-from reports.finding_faults import with_both_ends
 from reports.element.steps import LOG
+from reports.finding_faults import with_both_ends
 from reports.findings import Card
 from reports.node_log import NodeLog, Piece, Room
 from reports.wording import counted, event_phrase

@@ -100,7 +100,9 @@ class NodeLog:
         """Yield the bytes between two offsets. A block ends with a line, unless that is huge."""
         with self._path.open("rb") as log:
             log.seek(start)
-            while (offset := log.tell()) < end and (block := log.read(min(BLOCK_BYTES, end - offset))):
+            while (offset := log.tell()) < end and (
+                block := log.read(min(BLOCK_BYTES, end - offset))
+            ):
                 rest = b"" if block.endswith(b"\n") else log.readline(BLOCK_BYTES)
                 yield Piece(offset, block + rest)
 

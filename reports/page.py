@@ -23,6 +23,7 @@ from harness.history.journal import without_collector
 from harness.history.operation import Operation
 from harness.history.shown import printable
 from harness.records.cause_groups import signature_of
+from harness.records.explanation import Explanation
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
 from reports.accounts import group_phrase, runs_phrase, states_among
@@ -79,6 +80,7 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
     coverage: bool = False
     logs: Sequence[NodeLog] = ()
     activity: Activity | None = None
+    explanation: Explanation = Explanation()
 
     def __post_init__(self) -> None:
         """Accept `results` as a plain dict too."""
@@ -92,6 +94,9 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
             trace=self.trace,
             system=bool(self.results.system),
             simulated=self.results.world == "sim",
+            logs=self.logs,
+            activity=self.activity,
+            stacks=self.explanation.stacks,
         )
 
 

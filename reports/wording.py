@@ -74,6 +74,7 @@ _FAULTS: Final = {
     "cut-clients": "the partition between the clients and",
     "degrade": "the fault of the links",
     "pause": "the pause of",
+    "clean-stop": "the clean stop of",
     "kill-process": "the kill of one process of",
     "clock-set": "the wrong wall clock of",
     "clock-rate": "the drift of the clock of",

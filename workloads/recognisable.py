@@ -35,7 +35,9 @@ def value_base(rules: int) -> int:
     return _BASE_OF_PROMISES if rules >= STORY_RULES else 0
 
 
-def with_large_values(load: Generatorish, workload: str, rules: int, *, is_joint: bool) -> Generatorish:
+def with_large_values(
+    load: Generatorish, workload: str, rules: int, *, is_joint: bool
+) -> Generatorish:
     """Return the `load` of a shipped workload with its values in their range."""
     is_moved = is_joint and workload == "set"  # by `workloads.joint`
     if rules < STORY_RULES or workload not in _BASES or is_moved:

@@ -10,7 +10,7 @@ import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 import msgspec
@@ -30,7 +30,7 @@ from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
 from harness.records.cause_groups import groups_of_run, signature_of
 from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
-from harness.store import open_run
+from harness.store import NotARunFolder, open_run
 from harness.verdict import STIMULI
 from reports.accounts import (
     everyday_phrase,
@@ -43,6 +43,9 @@ from reports.guarantees import faults_phrase, guarantee_table, guarantees
 from reports.services import limit_phrases, services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.wording import counted, options_phrase, version_phrase, versions_phrase, zeros_phrase
+
+if TYPE_CHECKING:
+    from reports.findings import Card
 
 VERDICT_WORDS: Final = {valid: verdict_word(valid).upper() for valid in (True, False, UNKNOWN)}
 """Only for programs that import it."""
@@ -99,14 +102,15 @@ def print_summary(
     """
     summary = Summary.of(summary)
     print_finding(summary)
-    lines = []
+    card = _first_card(summary)
+    lines = _story_lines(card) if card else []
     if summary.losses_that_matter:
         lines += _wrapped("  losses that matter: ", summary.losses_that_matter)
-    elif files := _unsynced_files(summary):
+    elif files := _unsynced_files(summary, card):
         lines += _not_fsynced(
             {path: summary.facts.get(NOT_FSYNCED, {}).get(path, 1) for path in files}
         )
-    if not summary.losses_that_matter and (files := _unsynced_files(summary, ZEROS)):
+    if not summary.losses_that_matter and (files := _unsynced_files(summary, card, ZEROS)):
         lines += _wrapped("  zeros:     ", zeros_phrase([*dict.fromkeys(files)]))
     lines += _sharing_hint(summary)
     if summary.how_to_separate:
@@ -128,7 +132,7 @@ def print_summary(
         lines += _went_through(summary)
     if summary.valid is not False or verbose or all_runs:
         lines += account_lines(summary)
-    lines += _promise(summary, verbose=verbose)
+    lines += _promise(summary, card, verbose=verbose)
     if verbose:
         lines += _counters(summary)
         parts = [f"{name} {seconds:.1f} s" for name, seconds in summary.cpu_parts.items()]
@@ -315,8 +319,32 @@ def _counters(summary: Summary) -> list[str]:
     return lines
 
 
-def _unsynced_files(summary: Summary, field: str = UNSYNCED) -> list[str]:
+def _first_card(summary: Summary) -> Card | None:
+    """Return the card of the first finding, if a system has failed and its run is stored."""
+    if summary.valid is not False or not summary.system or not summary.run:
+        return None
+    from reports.findings import cards
+    from reports.loading import read_run
+
+    try:
+        data = read_run(open_run(Path(summary.run)))
+    except NotARunFolder:
+        return None
+    firsts = [kind.first for kind in shown_kinds(summary) if _matters(kind.first, summary)]
+    return next(iter(cards(firsts[:1], data.context)), None)
+
+
+def _story_lines(card: Card) -> list[str]:
+    from reports.element.short_form import short_story
+
+    lines = short_story(card)
+    return [("  " if place else "  story:     ") + line for place, line in enumerate(lines)]
+
+
+def _unsynced_files(summary: Summary, card: Card | None, field: str = UNSYNCED) -> list[str]:
     """Return the files whose lost changes, or `ZEROS`, can explain a finding that is printed."""
+    if card and card.subject:
+        return card.zeros if field == ZEROS else card.unsynced
     firsts = [kind.first for kind in alike(summary.evidence)[:FINDINGS_SHOWN]]
     return [path for found in firsts if _matters(found, summary) for path in found.get(field, ())]
 
@@ -332,7 +360,7 @@ def _not_fsynced(files: Mapping[str, int]) -> list[str]:
     return [f"  changes that were not fsynced at a power loss: {shown}{more}"]
 
 
-def _promise(summary: Summary, *, verbose: bool) -> list[str]:
+def _promise(summary: Summary, card: Card | None = None, *, verbose: bool) -> list[str]:
     """Return what a system was checked against."""
     if not summary.disk_rule:
         return []
@@ -355,7 +383,7 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
         *([f"  limit:     {summary.may_not_repeat}"] if summary.may_not_repeat else []),
         *(
             [f"  limit:     {SYNCFS}"]
-            if _unsynced_files(summary) and summary.world != "sim"
+            if _unsynced_files(summary, card) and summary.world != "sim"
             else []
         ),
         *(

@@ -1,13 +1,11 @@
-"""What is known about each crash: at which message it came, and where the program stood."""
+"""Where the program stood at each crash, with the user's own frames first."""
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
 from cluster.trace import Event, Stopped
-from harness.checkers.run.message_crashes import AT_MESSAGES
-from harness.history.operation import NEMESIS, Operation
 from harness.records.explanation import CrashStack, Frame
 
 FRAMES_MAX: Final = 6
@@ -21,31 +19,6 @@ class Stack(msgspec.Struct, frozen=True):
     own: list[str]
     others: list[str]
     remark: str
-
-
-def episodes(history: Sequence[Operation]) -> list[tuple[int, int, dict[str, Any]]]:
-    """Return when each operation of the nemesis began and ended, and its fields at both ends."""
-    found = []
-    begun: Operation | None = None
-    for one in (one for one in history if one.process == NEMESIS):
-        if begun is None or begun.f != one.f:
-            begun = one
-            continue
-        if isinstance(one.value, dict):
-            given = begun.value if isinstance(begun.value, dict) else {}
-            found.append((begun.time_ns, one.time_ns, given | one.value))
-        begun = None
-    return found
-
-
-def crash_moments(history: Sequence[Operation], trace: Sequence[Event]) -> dict[int, str]:
-    """Return ``just after the send of ...`` for the crashes at messages, by the ids of events."""
-    moments = {}
-    for _, _, episode in episodes(history):
-        for at_ns, words, *_ in episode.get(AT_MESSAGES, ()):
-            node, _, moment = words.partition(" crashed ")
-            moments[id(_crash_near(node, at_ns, trace))] = moment
-    return moments
 
 
 def crash_stacks(stacks: Sequence[CrashStack], trace: Sequence[Event]) -> dict[int, Stack]:

@@ -6,10 +6,16 @@ from typing import Final
 from cluster.worlds.activity import Activity, DiskCall, Message
 from reports.byte_text import inflated
 from reports.element.needle import Needle
-from reports.element.steps import MESSAGE, WRITE, Mentions, Step
+from reports.element.steps import BEFORE_THE_END, MESSAGE, WRITE, Mentions, Step
 from reports.wording import duration_phrase, time_phrase
 
 _CLIENTS: Final = "clients"
+_DEEDS_MAX: Final = 3
+_CHANGES: Final = {
+    "rename": "renamed {source} to {path}",
+    "unlink": "removed {path}",
+    "truncate": "truncated {path}",
+}
 _SLOW_NS: Final = 100_000_000
 _READABLE: Final = re.compile(rb"[\t\n\r -~]{3,}")
 _LENGTHS_OF_REDIS: Final = re.compile(rb"(?m)^[$*]\d+\r\n")
@@ -46,8 +52,37 @@ def search_activity(
                 mentions.add(_sent("sent", record, data, statements))
     writes.end()
     return {
-        node: _sent("sent its last message", one, one.data, statements) for node, one in last.items()
+        node: _sent("sent its last message", one, one.data, statements)
+        for node, one in last.items()
     }
+
+
+def last_deeds(activity: Activity, node: str, span_ns: tuple[int, int]) -> list[Step]:
+    """Return the last messages and changes of files of a node in this time, whatever they carry."""
+    since_ns, until_ns = span_ns
+    statements: dict[tuple[str, bytes], bytes] = {}
+    last: list[Message | DiskCall] = []
+    for record in activity.between(-activity.began_ns, until_ns):
+        if record.node != node:
+            continue
+        if isinstance(record, DiskCall):
+            is_deed = record.operation in _CHANGES
+        else:
+            is_deed = bool(record.data) and record.receiver != _CLIENTS
+            if parse := _PARSE.match(record.data):
+                statements[node, parse[1]] = parse[2]
+        if is_deed and record.at_ns > since_ns:
+            last = sorted([*last, record], key=lambda one: one.at_ns)[-_DEEDS_MAX:]
+    return [
+        _sent(f"{BEFORE_THE_END} sent", one, one.data, statements)
+        if isinstance(one, Message)
+        else Step(one.at_ns, node, WRITE, f"{BEFORE_THE_END} {_change(one)}")
+        for one in last
+    ]
+
+
+def _change(call: DiskCall) -> str:
+    return _CHANGES[call.operation].format(path=call.path, source=call.source)
 
 
 def _sent(

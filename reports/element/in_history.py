@@ -15,7 +15,9 @@ from workloads.recognisable import Scalar, is_recognisable, scalars
 _ITEMS_SHOWN: Final = 3
 
 
-def operations_like(wrong: Operation | None, history: Sequence[Operation], *, by_store: bool) -> Iterator[Named]:
+def operations_like(
+    wrong: Operation | None, history: Sequence[Operation], *, by_store: bool
+) -> Iterator[Named]:
     """Yield the completed operations of the workload, and of the store, that `wrong` is of."""
     invoked: dict[int, Operation] = {}
     for one in history:
@@ -25,6 +27,19 @@ def operations_like(wrong: Operation | None, history: Sequence[Operation], *, by
             invoked[one.process] = one
         elif not (wrong and by_store) or service_of(one.node) == service_of(wrong.node):
             yield Named(invoked.pop(one.process, one), one)
+
+
+def episodes(history: Sequence[Operation]) -> Iterator[tuple[int, int, dict[str, Any]]]:
+    """Yield when each operation of the nemesis began and ended, and its fields at both ends."""
+    begun: Operation | None = None
+    for one in (one for one in history if one.process == NEMESIS):
+        if begun is None or begun.f != one.f:
+            begun = one
+            continue
+        if isinstance(one.value, dict):
+            given = begun.value if isinstance(begun.value, dict) else {}
+            yield begun.time_ns, one.time_ns, given | one.value
+        begun = None
 
 
 def is_request(one: Named, value: Scalar) -> bool:

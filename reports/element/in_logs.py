@@ -32,10 +32,10 @@ def untimed_lines(log: NodeLog, needle: Needle) -> list[str]:
     return [*remarks, f"The log of {log.node} has {more:,} more."] if more else remarks
 
 
-def last_lines(log: NodeLog, until_ns: int) -> list[Step]:
+def last_lines(log: NodeLog, until_ns: int, verb: str) -> list[Step]:
     """Return how the log ended at `until_ns`."""
     return [
-        Step(max(0, log.time_of(offset)), log.node, LOG, f"its log ends with: {line_text(data)}")
+        Step(max(0, log.time_of(offset)), log.node, LOG, f"{verb}: {line_text(data)}")
         for offset, data in log.before(log.offset_at(until_ns), _LAST_LINES)
         if data.strip()
     ]

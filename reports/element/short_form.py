@@ -31,7 +31,8 @@ def short_story(card: Card) -> list[str]:
     kept = {*map(id, sorted(lines, key=rank)[:LINES_MAX])}
     shown = [line for line in lines if id(line) in kept]
     width = max(len(line.who or "network") for line in shown)
-    told = [f"{card.subject or 'the last crash'} ({len(shown)} of {len(card.lines)} lines of the report)"]
+    name = card.subject or "the last crash"
+    told = [f"{name} ({len(shown)} of {len(card.lines)} lines of the report)"]
     for line in shown:
         start = f"{line.at_us / 1e6:8.3f} s  {line.who or 'network':<{width}}  "
         told.append(start + _cut(line.text))

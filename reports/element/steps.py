@@ -18,6 +18,9 @@ WRITE: Final = "write"
 STALL: Final = "stall"
 """The signs of lines that only the story of an element has."""
 
+BEFORE_THE_END: Final = "before it ended,"
+"""Begins a step that need not name the value: one of the last of a process that handled it."""
+
 STEPS_MAX: Final = 24
 _GROUPS_MAX: Final = 12
 """For each channel."""

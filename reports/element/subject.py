@@ -70,7 +70,9 @@ def _disputed(named: Sequence[Named]) -> Iterator[tuple[Any, Scalar]]:
     """Yield keys and values: first those read twice, then those that a read lacks, then any."""
     operations = {id(one): one for one in named}.values()
     done = [
-        (one, access) for one in operations for access in accesses(one.ended) or accesses(one.invoked)
+        (one, access)
+        for one in operations
+        for access in accesses(one.ended) or accesses(one.invoked)
     ]
     reads = [(one, access) for one, access in done if not access.is_write]
     dequeued = [value for _, read in reads if read.key is None for value in read.values]

@@ -6,16 +6,21 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.trace import Fault, Stopped
+from cluster.trace import Fault, Started, Stopped
 from cluster.worlds.activity import DATA_BYTES
 from harness.history.paired import NEVER
 from harness.history.promised import is_call
-from reports.element.crashes import episodes
-from reports.element.in_activity import search_activity
-from reports.element.in_history import is_request, operations_like, other_names, turning_reads
+from reports.element.in_activity import last_deeds, search_activity
+from reports.element.in_history import (
+    episodes,
+    is_request,
+    operations_like,
+    other_names,
+    turning_reads,
+)
 from reports.element.in_logs import last_lines, search_log, untimed_lines
 from reports.element.needle import Needle
-from reports.element.steps import LOG, MESSAGE, STALL, WRITE, Mentions, Step
+from reports.element.steps import BEFORE_THE_END, LOG, MESSAGE, STALL, WRITE, Mentions, Step
 from reports.element.subject import Subject, subject_of
 from reports.fault_spans import PairedFault, paired_faults
 from reports.finding_context import Context
@@ -25,6 +30,7 @@ from workloads.recognisable import FOLLOWED, is_recognisable
 
 _REQUESTS_MAX: Final = 4
 _FAULTS_MAX: Final = 4
+_FAULTS_OF_NODE: Final = 2
 _SILENT_NODES_MAX: Final = 4
 _SOON_NS: Final = 1_000_000_000
 _LOG_LAG_NS: Final = 100_000_000
@@ -75,9 +81,10 @@ def element_story(
     left_out = {_NOUNS[sign]: count for sign, count in hidden.items()}
     touches = [Step(end.time_ns, one.ended.node, "", "") for one in (*shown, *reads) for end in one]
     faults, others = _faults([*touches, *steps], mentions, (since_ns, until_ns), context)
+    steps += [step for one in faults[:1] for step in _before_the_end(one, steps, context)]
     if _is_overdue(found):
         stall, causes = _stall(until_ns, context)
-        faults += [one for one in causes if all(one.begin is not own.begin for own in faults)]
+        faults += [one for one in causes if all(one.begin.node != own.begin.node for own in faults)]
         served = {one.ended.node for one in shown}
         steps += [*stall, *_last_signs(mentions, last_messages, served, until_ns, context)]
     return ElementStory(
@@ -94,18 +101,28 @@ def element_story(
 def _without_subject(
     found: Mapping[str, Any], named: Sequence[Named], at_ns: int, context: Context
 ) -> ElementStory:
-    is_of_rule = "(rule: " in str(found.get("what")) and all(is_call(one.ended.value) for one in named)
+    is_of_rule = "(rule: " in str(found.get("what")) and all(
+        is_call(one.ended.value) for one in named
+    )
     if FOLLOWED not in found and not is_of_rule:
         return ElementStory()
-    remark = _NO_VALUE if FOLLOWED in found else "This run has not kept the values of the assertion."
+    remark = (
+        _NO_VALUE if FOLLOWED in found else "This run has not kept the values of the assertion."
+    )
     until_ns = NEVER if at_ns < 0 else at_ns
     faults = [one for one in paired_faults(context.trace)[::-1] if one.begin.at_ns <= until_ns]
     steps = []
     if _is_overdue(found):
         served = {one.ended.node for one in named}
-        steps = [*_stall(until_ns, context)[0], *_last_signs(Mentions(), {}, served, at_ns, context)]
+        steps = [
+            *_stall(until_ns, context)[0],
+            *_last_signs(Mentions(), {}, served, at_ns, context),
+        ]
     return ElementStory(
-        steps=steps, faults=faults[:_FAULTS_MAX], other_faults=faults[_FAULTS_MAX:], remarks=[remark]
+        steps=steps,
+        faults=faults[:_FAULTS_MAX],
+        other_faults=faults[_FAULTS_MAX:],
+        remarks=[remark],
     )
 
 
@@ -159,12 +176,39 @@ def _faults(
 
     during = [one for one in paired_faults(context.trace) if one.touches(*span_ns)]
     during.sort(key=distance_ns)
-    nearest = [one for one in during[:_FAULTS_MAX] if distance_ns(one) < NEVER]
-    return nearest, during[len(nearest) :]
+    nearest: list[PairedFault] = []
+    for fault in during:
+        of_node = sum(one.begin.node == fault.begin.node for one in nearest)
+        if len(nearest) < _FAULTS_MAX and of_node < _FAULTS_OF_NODE and distance_ns(fault) < NEVER:
+            nearest.append(fault)
+    return nearest, [one for one in during if one not in nearest]
+
+
+def _before_the_end(fault: PairedFault, steps: Sequence[Step], context: Context) -> list[Step]:
+    """Return what a process did last, after it had handled the value: it may have stored an offset
+    or cut a log, which names no element.
+    """
+    node = fault.begin.node
+    if isinstance(fault.begin, Stopped):
+        end_ns = fault.begin.at_ns
+    elif isinstance(fault.end, Started):
+        stops = [one for one in context.trace if isinstance(one, Stopped) and one.node == node]
+        ends_ns = (one.at_ns for one in stops if one.at_ns >= fault.begin.at_ns)
+        end_ns = next(ends_ns, fault.end.at_ns)
+    else:
+        return []
+    own_ns = [one.at_ns for one in steps if node in (one.node, one.peer) and one.at_ns <= end_ns]
+    if not own_ns:
+        return []
+    logs = [log for log in context.logs if log.node == node and log.times]
+    last = [one for log in logs for one in last_lines(log, end_ns, f"{BEFORE_THE_END} logged")]
+    if context.activity:
+        last += last_deeds(context.activity, node, (max(own_ns), end_ns))
+    return [one for one in last if one.at_ns > max(own_ns)]
 
 
 def _stall(until_ns: int, context: Context) -> tuple[list[Step], list[PairedFault]]:
-    """Return after which episode work stood still, and its last faults; or else those of the run."""
+    """Return after which episode work stalled, and its last faults, or else the run's last."""
     faults = [one for one in paired_faults(context.trace) if one.begin.at_ns <= until_ns]
     for began_ns, ended_ns, episode in episodes(context.history):
         if episode.get("is_overdue") and ended_ns <= until_ns:
@@ -175,10 +219,18 @@ def _stall(until_ns: int, context: Context) -> tuple[list[Step], list[PairedFaul
 
 
 def _last_signs(
-    mentions: Mentions, messages: Mapping[str, Step], served: set[str], until_ns: int, context: Context
+    mentions: Mentions,
+    messages: Mapping[str, Step],
+    served: set[str],
+    until_ns: int,
+    context: Context,
 ) -> list[Step]:
-    """Return the last lines and messages of the nodes that never got to the value, or no further."""
-    signs = {log.node: last_lines(log, until_ns) for log in context.logs if log.times}
+    """Return the last lines and messages of nodes that stopped at the value, or before it."""
+    signs = {
+        log.node: last_lines(log, until_ns, "its log ends with")
+        for log in context.logs
+        if log.times
+    }
     for node, message in messages.items():
         signs.setdefault(node, []).append(message)
     stopped = [

@@ -23,12 +23,12 @@ from harness.scenario import EVERYDAY_RULES, NEWEST_RULES, STORY_RULES
 from workloads.promise.asserts import name_of_assert, skips_asserts
 from workloads.promise.calls import CallLog, Moment, call_of
 from workloads.promise.definition import Definition
-from workloads.recognisable import FOLLOWED
 from workloads.promise.offenders import offending_values
 from workloads.promise.parts import Rule
 from workloads.promise.relapses import Relapses
 from workloads.promise.rules import Breach, Polling, PromiseMistake, Unmet, Wait, breach_of
 from workloads.promise.vanished import vanished_work
+from workloads.recognisable import FOLLOWED
 
 _MODEL: Final = "model"
 _NO_ASSERTS: Final = "Python skips the asserts of all rules; unset PYTHONOPTIMIZE and leave out -O"

@@ -20,7 +20,6 @@ from workloads.promise.calls import Call
 from workloads.recognisable import Scalar, is_recognisable, scalars
 
 VALUES_MAX: Final = 5
-_COLLECTIONS: Final = (list, tuple, set, frozenset, type({}.keys()), Mapping)
 
 
 def offending_values(error: AssertionError, writes: Iterable[Call[Any]]) -> list[Scalar]:
@@ -51,7 +50,7 @@ def offending_values(error: AssertionError, writes: Iterable[Call[Any]]) -> list
     others = [one for one in scalars([variables, said]) if type(one) is str or is_recognisable(one)]
     ranked = [*scalars(odd), *sorted(others, key=written.__getitem__)]
     if len({*numbers}) == 1 or not members:  # otherwise the message may print the whole answer
-        ranked = numbers + ranked
+        ranked = [*numbers, *ranked]
     return [*dict.fromkeys(one for one in chain(ranked, numbers) if one in written)][:VALUES_MAX]
 
 
@@ -74,7 +73,9 @@ def _odd_members(node: ast.AST, scope: dict[str, Any]) -> list[Any]:
     match node:
         case ast.Compare(left, [ast.In() | ast.NotIn()]) if not value_of(node):
             odd = [value_of(left)]
-        case ast.Compare(ast.Call(ast.Name("len"), [left]), _, [ast.Call(ast.Name("len"), [right])]):
+        case ast.Compare(
+            ast.Call(ast.Name("len"), [left]), _, [ast.Call(ast.Name("len"), [right])]
+        ):
             lists = [] if value_of(node) else [value_of(left), value_of(right)]
             odd = [one for each in lists for one in _surplus(each, {*each})]
         case ast.Compare(left, [ast.Eq()], [right]):
@@ -106,7 +107,7 @@ def _surplus(part: Any, whole: Any) -> list[Any]:
     return [one for one in members if repr(one) in extra]
 
 
-def _members(value: Collection[Any]) -> list[Any]:
-    if not isinstance(value, _COLLECTIONS):
+def _members(value: object) -> list[Any]:
+    if isinstance(value, str | bytes) or not isinstance(value, Collection):
         return []
     return sorted(value.items() if isinstance(value, Mapping) else value, key=repr)

@@ -236,4 +236,4 @@ def test_a_key_of_a_set_must_hold_its_element() -> None:
     judgement, _ = run_store(Store("honest", OffByOne), "set", ("read", "write"))
 
     assert judgement.valid is False
-    assert "returned 1 for the key e0" in words(judgement)
+    assert "returned 200001 for the key e200000" in words(judgement)

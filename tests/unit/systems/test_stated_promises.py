@@ -137,7 +137,7 @@ class LosesOneKey(Store):
     """At one node, and only when the load is over."""
 
     def answer_at(self, node, now_ns, method, arguments):
-        if (node, method, *arguments) == ("n3", "read", 5) and now_ns > LOAD_S * 1e9:
+        if (node, method, *arguments) == ("n3", "read", 700_005) and now_ns > LOAD_S * 1e9:
             return self.instead()
         return super().answer_at(node, now_ns, method, arguments)
 
@@ -156,7 +156,7 @@ class RefusesOneKey(LosesOneKey):
     ("kind", "cause", "words"),
     [
         (LosesOneKey, "notes: is-found", "notes.py:8: assert found == saved, where found = None"),
-        (RefusesOneKey, "read-back: data-is-readable", "read(5) failed at n3"),
+        (RefusesOneKey, "read-back: data-is-readable", "read(700005) failed at n3"),
     ],
 )
 @pytest.mark.parametrize("workload", ["./notes.py", "./notes.py+counter+jobs"])
@@ -574,7 +574,7 @@ def test_a_late_second_effect_is_found(settle_s, recovery_s, monkeypatch):
 
     class Redelivers(Data):
         def effects(self):
-            return super().effects() + [1] * (self.now_ns > 20e9)
+            return super().effects() + [700_001] * (self.now_ns > 20e9)
 
     monkeypatch.setattr("cheating_store.Described.settle_s", settle_s)
     monkeypatch.setattr("cheating_store.Described.recovery_timeout_s", recovery_s)
