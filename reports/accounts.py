@@ -51,14 +51,19 @@ def group_phrase(group: Mapping[str, Any]) -> str:
 
 
 def thin_phrase(thin: Mapping[str, Any]) -> str:
+    """Return `lack_phrase` with its label."""
+    return f"thin: {lack_phrase(thin)}" if thin else ""
+
+
+def lack_phrase(thin: Mapping[str, Any]) -> str:
     """Return what a thin search lacks, and the budget that would do; ``""`` for any other."""
     if not thin:
         return ""
     if untried := thin.get("untried"):
         left = counted(len(untried), "everyday fault")
-        return f"thin: {left} still to try (--budget {thin['budget']} should do)"
+        return f"{left} still to try (--budget {thin['budget']} should do)"
     missing = " or ".join(_FAULTS.get(name, name) for name in thin["missing"])
-    return f"thin: no {missing} yet (--budget {thin['budget']} should do)"
+    return f"no {missing} yet (--budget {thin['budget']} should do)"
 
 
 def states_among(services: Iterable[Mapping[str, str]]) -> list[str]:

@@ -7,12 +7,13 @@ as the ticks of its `harness.checkers.traits.Traits`.
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from harness.checkers.run.accounts import unanswered_kinds, used_up_kinds
 from harness.checkers.signature import Cause
 from harness.checkers.stored_traits import stored_traits
+from harness.records.cause_groups import signature_of
 from harness.run_result import Guarantee, RunResult
 from reports.fault_spans import is_fault
 from reports.wording import counted, fact_amount, fact_name
@@ -64,28 +65,32 @@ def guarantees(
     results: Iterable[Mapping[str, Any]], causes: Sequence[Cause] = ()
 ) -> list[Guarantee]:
     """Return what the valid ones among runs or searches proved together; nothing if one
-    is invalid. A promise that an accepted cause has broken is left out, and so is that of any of
+    is invalid. A rule that an accepted cause has broken is left out, and so is that of any of
     `causes`: the signatures of bugs that these runs may have missed.
     """
     runs = [RunResult.of(one) for one in results]
     if any(run.valid is False for run in runs):
         return []
-    broken = {group["checker"] for run in runs for group in run.accepted}
-    broken |= {name for run in runs for name, one in run.checkers.items() if one.valid is False}
+    broken = [*causes, *(cause for run in runs for cause in _violated(run))]
     runs = [run for run in runs if run.valid is True]
     checkers = {name: one for run in runs for name, one in run.checkers.items() if not one.same_as}
-    broken |= {cause.checker for cause in causes}
-    checkers = {name: one for name, one in checkers.items() if name not in broken}
+    traits = {name: stored_traits(name, checker) for name, checker in checkers.items()}
+    broken_rules = {(cause.checker, cause.anomaly) for cause in broken}
+    ticked = {
+        (name, tick.invariant) for name in traits for tick in traits[name].ticks if tick.invariant
+    }
+    for name, _ in broken_rules - ticked:  # this may concern any tick of its checker
+        checkers.pop(name, None)
     totals = _totals(runs)
     crashes = " and ".join(_counted(totals, _CRASHES))
-    traits = {name: stored_traits(name, checker) for name, checker in checkers.items()}
     # The crashes are named once, in the last line that is about them.
     of_crashes = [name for name in checkers if traits[name].is_about_crashes][-1:]
     found = []
     for name, checker in checkers.items():
         for tick in traits[name].ticks:
             facts = [fact for fact, _ in _FACT.findall(tick.evidence)]
-            if tick.is_optional and not all(fact in totals for fact in facts):
+            is_promised = not tick.is_optional or all(fact in totals for fact in facts)
+            if not is_promised or (name, tick.invariant) in broken_rules:
                 continue
             words = _filled(tick.words, totals, checker.facts)
             shown = _filled(tick.evidence, totals, checker.facts)
@@ -107,6 +112,15 @@ def guarantees(
         found.append(Guarantee(f"{one.workload}: {one.kind} after the faults ({why})", ""))
     missing = unanswered_kinds(run.facts for run in runs)
     return found + [Guarantee(f"{one.workload}: the operation {one.kind}", "") for one in missing]
+
+
+def _violated(run: RunResult) -> Iterator[Cause]:
+    """Yield the causes that a run or search has met without failing."""
+    yield from map(signature_of, run.accepted)
+    for name, checker in run.checkers.items():
+        if checker.valid is False:
+            rules = {found.get("invariant", "") for found in checker.evidence}
+            yield from (Cause(name, rule) for rule in rules or {""})
 
 
 def _filled(text: str, totals: Counter[str], facts: Mapping[str, Any]) -> str:

@@ -8,7 +8,7 @@ searched without a script.
 import os
 import sys
 from collections.abc import Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final
 from zlib import crc32
@@ -16,9 +16,11 @@ from zlib import crc32
 import msgspec
 from jinja2 import Environment, FileSystemBytecodeCache, FileSystemLoader, StrictUndefined
 
+from cluster.node_names import first_service
 from cluster.trace import Event
 from cluster.worlds.activity import Activity
 from harness.checkers.checker import verdict_word
+from harness.checkers.finding_order import summary
 from harness.history.journal import without_collector
 from harness.history.operation import Operation
 from harness.history.shown import printable
@@ -34,12 +36,14 @@ from reports.facts import single_facts, tables
 from reports.fault_spans import KINDS, collect_fault_spans
 from reports.findings import Card, Context, cards
 from reports.guarantees import FAULT_NAMES, faults_phrase, guarantees, of_all_seeds
+from reports.incidents import accepted_phrase, excused_checkers, findings_of, incidents
 from reports.merged_logs import logged_lines, merged_logs, with_time_of_line
 from reports.node_log import NodeLog
 from reports.rates import rate_series
 from reports.replica_lanes import PlannedHalt, lanes
 from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
-from reports.services import limit_phrases, services_phrase
+from reports.services import limit_phrases, service_name, services_phrase
+from reports.story_chart import story_chart
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.verdicts import (
     badge_of,
@@ -61,7 +65,16 @@ from reports.wording import (
 ASSETS: Final = Path(__file__).parent / "assets"
 SEEDS_MAX: Final = 40
 """Maximum seeds that were not valid, listed on the page of one of them."""
-SCRIPTS: Final = ("data.js", "view.js", "panels.js", "clocks.js", "rates.js", "logs.js", "page.js")
+SCRIPTS: Final = (
+    "data.js",
+    "view.js",
+    "panels.js",
+    "story_chart.js",
+    "clocks.js",
+    "rates.js",
+    "logs.js",
+    "page.js",
+)
 
 
 class ReportData(msgspec.Struct, frozen=True, kw_only=True):
@@ -109,17 +122,23 @@ def render(data: ReportData) -> str:
     nodes = _nodes(data)
     # The page shows missing stimuli separately.
     checkers = {name: one for name, one in results.checkers.items() if name != STIMULI}
-    kinds = shown_kinds(results)
-    evidence = [found for kind in kinds for found in (kind.first, *kind.others)]
+    every = incidents(shown_kinds(results))
+    shown = [one for one in every if not one.is_accepted]
+    evidence = [found for one in shown for found in findings_of(one.cause)]
     places = logged_lines(evidence, data.logs)
     found = cards([with_time_of_line(one, places) for one in evidence], data.context)
     planned = halts_on_purpose(results, data.trace)
     needed = stimuli(results)
+    violations = found if results.valid is False else []
+    stories = [story for card in violations if (story := story_chart(card))]
     return render_template(
         "report.html",
         verdict=verdict_word(results.valid),
         title=results.workload or results.name or "run",
         headline=headline(results, found, len(evidence), needed),
+        scope=_scope(results),
+        is_thin=results.valid is True and bool(results.search and results.search.thin),
+        service_name=partial(service_name, results),
         proved=guarantees([of_all_seeds(results)]),
         faults=faults_phrase([of_all_seeds(results)]),
         planted=planted_bug(str(results.bug), str(results.compat)),
@@ -138,18 +157,22 @@ def render(data: ReportData) -> str:
         shrink_command=shrink_command(results),
         scenario=data.scenario.strip(),
         cards=found,
+        consequences=[one.consequences for one in shown],
+        accepted=(results.search or results).accepted or results.accepted,
+        accepted_kinds=[kind for one in every if one.is_accepted for kind in one.kinds],
+        stories=stories,
         logs=merged_logs(data.logs, found, data.trace, places),
         diagrams=_diagrams(found, data.activity, nodes),
-        clients_may_move=bool(results.system) and len(nodes) > 1,
+        clients_may_move=bool(results.system) and len(first_service(nodes)) > 1,
         cards_total=len(evidence),
-        kinds_total=len(kinds),
+        kinds_total=len(shown),
         stimuli=needed,
         facts=single_facts(results.facts, without=(stimulus.fact for stimulus in needed)),
         tables=tables(results.facts),
-        checkers=_checkers(checkers),
+        checkers=_checkers(checkers, excused_checkers(every)),
         events=f"{len(data.trace):,}",
         script="\n".join(_asset(name) for name in SCRIPTS),
-        data=_embedded(_charts(data, nodes, end_ns, found, planned)),
+        data=_embedded(_charts(data, nodes, end_ns, violations, planned) | {"stories": stories}),
     )
 
 
@@ -171,7 +194,8 @@ def environment() -> Environment:
         lstrip_blocks=True,
         keep_trailing_newline=True,
     )
-    for words in (badge_of, counted, options_phrase, signature_of, verdict_word, version_phrase):
+    phrases = (accepted_phrase, options_phrase, time_phrase, version_phrase)
+    for words in (badge_of, counted, signature_of, summary, verdict_word, *phrases):
         templates.filters[words.__name__] = words
     return templates
 
@@ -250,6 +274,15 @@ def _nodes(data: ReportData) -> list[str]:
     return sorted(names, key=lambda name: (len(name), name))
 
 
+def _scope(results: RunResult) -> str:
+    """Return what was tested, in the few words that stand beside the verdict."""
+    tested = " on ".join(str(name) for name in (results.workload, results.system) if name)
+    seed = f"seed {results.seed}" if "seed" in results else ""
+    if results.search and results.search.valid is True:
+        seed = counted(results.search.seeds, "seed")
+    return " · ".join(str(part) for part in (tested, results.world, seed) if part)
+
+
 def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]:
     """Return names and values for the list below the verdict."""
     pairs = [
@@ -266,7 +299,7 @@ def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]
         ("seed", results.get("seed")),
         ("nodes", nodes or None),
         ("services", services_phrase(results)),
-        ("Raft groups", results.get("groups")),
+        ("Raft groups", None if results.system else results.get("groups")),
         ("duration", time_phrase(end_ns) if end_ns else None),
         ("fingerprint", results.fingerprint),
         ("started", start_phrase(str(results.started))),
@@ -274,16 +307,18 @@ def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]
     return [(name, str(value)) for name, value in pairs if value not in (None, "")]
 
 
-def _checkers(checkers: Mapping[str, CheckerResult]) -> list[tuple[str, str, int, str]]:
+def _checkers(
+    checkers: Mapping[str, CheckerResult], excused: set[str]
+) -> list[tuple[str, str, int, str]]:
     """Return name, verdict, number of findings and facts of each checker, failed ones first."""
     table = [
         (
             name,
-            verdict_word(checker.valid),
+            "excused" if name in excused else verdict_word(checker.valid),
             len(checker.evidence),
             ", ".join(f"{fact.name} {fact.value}" for fact in single_facts(checker.facts)),
         )
         for name, checker in checkers.items()
     ]
-    order = {"invalid": 0, "unknown": 1, "valid": 2}
+    order = {"invalid": 0, "unknown": 1, "excused": 2, "valid": 3}
     return sorted(table, key=lambda row: (order[row[1]], row[0]))

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.node_names import service_of
 from cluster.trace import (
     Applied,
     Event,
@@ -111,11 +112,15 @@ def lanes(
             groups[event.node].append(event.group)
     # Other systems report no applied entries, and perhaps who leads.
     applies = any(isinstance(event, Applied) for event in trace)
-    has_roles = applies or any(isinstance(event, RoleChanged) for event in trace)
-    first = "follower" if has_roles else "running"
+    led = {service_of(event.node) for event in trace if isinstance(event, RoleChanged)}
+    first = {
+        node: "follower" if applies or service_of(node) in led else "running" for node in groups
+    }
     builders = {
         node: {
-            group: _Builder(node, group, first, planned, alone=len(found) < 2, applies=applies)
+            group: _Builder(
+                node, group, first[node], planned, alone=len(found) < 2, applies=applies
+            )
             for group in sorted(found) or [0]
         }
         for node, found in groups.items()

@@ -5,13 +5,18 @@ from harness.run_result import RunResult
 from reports.wording import version_phrase
 
 
+def service_name(results: RunResult, service: str) -> str:
+    """Return the user's name for a service: the main nodes have that of their system."""
+    return results.system if service == OWN and results.system else service
+
+
 def services_phrase(results: RunResult) -> str:
     """Return each service with its nodes; ``""`` if the system has only its own."""
     phrases = []
     groups = results.node_groups or by_service(results.nodes if results.services else ())
     for service, nodes in groups.items():
         program = version_phrase(results.services.get(service, ""))
-        name = results.system if service == OWN else service
+        name = service_name(results, service)
         phrases.append(f"{name} on {', '.join(nodes)}{f' ({program})' if program else ''}")
     return "; ".join(phrases)
 

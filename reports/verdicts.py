@@ -11,12 +11,12 @@ from typing import Any, Final
 
 from cluster.command_name import REPRISE, as_called
 from cluster.node_names import first_service
-from harness.records.cause_groups import signature_of
 from harness.run_result import RunResult
 from harness.verdict import OWN, Stimulus
-from reports.accounts import thin_phrase
+from reports.accounts import lack_phrase
 from reports.catalogue import bug_with_title
 from reports.findings import Card
+from reports.incidents import accepted_phrase
 from reports.wording import counted, fact_name
 
 _STORED_RUN: Final = re.compile(r"(/|/.*/)([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)")
@@ -41,14 +41,14 @@ def headline(
     checkers = results.checkers
     if results.valid is True:
         own_checkers = [name for name in checkers if name not in OWN]
-        passed = f"{counted(len(own_checkers), 'checker')} found no violation"
         search = results.search
+        violation = "new violation" if (search or results).accepted else "violation"
+        passed = f"{counted(len(own_checkers), 'checker')} found no {violation}"
         if search and search.valid is True and search.seeds > 1:
             passed += f" in {counted(search.seeds - search.seeds_unknown, 'seed')}"
-        if accepted := (search or results).accepted:
-            causes = "; ".join(signature_of(group).words for group in accepted)
-            passed += f", apart from {counted(len(accepted), 'accepted cause')}: {causes}"
-        return f"{passed}; {thin_phrase(search.thin)}." if search and search.thin else f"{passed}."
+        if search and (lack := lack_phrase(search.thin)):
+            return f"{lack[0].upper()}{lack[1:]}. So far, {passed}."
+        return f"{passed}."
     if results.valid is False:
         failed = [name for name, checker in checkers.items() if checker.valid is False]
         if not total:
@@ -56,7 +56,8 @@ def headline(
         crashes = f"; {found[0].crashes}" if found[0].crashes else ""
         return f"{found[0].what.rstrip('.: ')}{crashes}."
     if results.is_masked:
-        return "Inconclusive: an accepted cause kept the run from reading its data back."
+        cause = accepted_phrase(results.accepted) or "an accepted cause"
+        return f"Inconclusive: {cause} kept the run from reading its data back."
     if missing:
         return f"Inconclusive: too little happened for a pass (too few {', '.join(missing)})."
     reason = found[0].what.rstrip(".") if found else "a checker could not decide"

@@ -6,6 +6,7 @@ Change labels and wording here; the commands decide what is printed.
 from __future__ import annotations
 
 import shlex
+import sys
 import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
@@ -17,6 +18,7 @@ import msgspec
 
 from cluster.command_name import CALLED, as_called
 from cluster.worlds.hosts.simulator.departures import blame, listed
+from commands.cli.terminal import unguarded
 from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import alike, is_cause
@@ -27,6 +29,7 @@ from harness.checkers.run.rejoin import REPAIRS
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
+from harness.history.shown import printable
 from harness.records.cause_groups import groups_of_run, signature_of
 from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
@@ -36,11 +39,12 @@ from reports.accounts import (
     everyday_phrase,
     group_phrase,
     happened_phrase,
+    lack_phrase,
     runs_phrase,
-    thin_phrase,
 )
 from reports.guarantees import faults_phrase, guarantee_table, guarantees
-from reports.services import limit_phrases, services_phrase
+from reports.incidents import accepted_phrase, incidents
+from reports.services import limit_phrases, service_name, services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.wording import counted, options_phrase, version_phrase, versions_phrase, zeros_phrase
 
@@ -56,6 +60,8 @@ CAUSES_SHOWN = 10
 PAGES_MAX = 40
 """For further runs of a search, `reprise report` writes the page."""
 WIDTH = 100
+_EXCUSED: Final = "  excused:   "
+"""The label of the one line that a terminal shows in grey."""
 
 
 def finish(
@@ -117,15 +123,16 @@ def print_summary(
         lines.append(f"  stores:    {summary.how_to_separate}")
     if len(summary.causes) > (summary.valid is False):
         lines += cause_lines(summary.causes, summary.run)
-    lines += _accepted_lines(summary)
     lines += _wrapped("  error:     ", summary.error)
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
     if summary.valid is False and shlex.split(summary.command)[1:2] == ["replay"]:
         lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
     lines += _how_to_accept(summary)
+    lines += _accepted_lines(summary) if verbose else _accepted_in_short([summary])
+    lines += _allowed_lines(summary)
     if summary.passed is not None:
-        passed = Summary.of(summary.passed)
+        passed = Summary.of(summary.passed).replace(system=summary.system)
         lines.append(f"  what the {counted(passed.seeds, 'valid seed')} showed:")
         lines += [*guarantee_lines([passed]), *_went_through(passed)]
     elif summary.valid is True or verbose:
@@ -137,23 +144,55 @@ def print_summary(
         lines += _counters(summary)
         parts = [f"{name} {seconds:.1f} s" for name, seconds in summary.cpu_parts.items()]
         lines += _wrapped("  CPU time:  ", ", ".join(parts))
-    click.echo("\n".join([*lines, f"  report:    {summary.report}"]))
+    _print_lines([*lines, f"  report:    {summary.report}"])
+
+
+def _print_lines(lines: Iterable[str]) -> None:
+    for line in lines:
+        if line.startswith(_EXCUSED):  # the guard of the stream would escape the colour
+            click.secho(printable(line), file=unguarded(sys.stdout), dim=True)
+        else:
+            click.echo(line)
+
+
+def _accepted_in_short(summaries: Sequence[Summary]) -> list[str]:
+    """Return one line for all accepted causes, and advice for entries that may hide other bugs."""
+    groups = [group for one in summaries for group in one.accepted]
+    if not groups:
+        return []
+    repairs = sum(one.facts.get(REPAIRS, 0) for one in summaries)
+    repaired = f", with {counted(repairs, 'repair')}" if repairs else ""
+    lines = [f"{_EXCUSED}{accepted_phrase(groups)}{repaired} (see the report, or --verbose)"]
+    for group in groups:
+        if group.get("rough_entry"):
+            lines += _entry_lines(group)
+    return lines
+
+
+def _entry_lines(group: Mapping[str, Any]) -> list[str]:
+    lines = [f"  accepted:  {entry}" for entry in group["entries"]]
+    if rough := group.get("rough_entry"):
+        lines.append(f"    to hide no other bug, write that in place of: {rough}")
+    return lines or [f"  weakness:  {signature_of(group).words}, of a dependency"]
 
 
 def _accepted_lines(summary: Summary) -> list[str]:
-    """Return each accepted cause, and how many repairs and exits the verdict has allowed."""
+    """Return each accepted cause, and how many repairs the verdict has allowed."""
     lines = []
     for group in summary.accepted:
-        entries = group["entries"] or [f"{signature_of(group).words}, of a dependency"]
-        lines += [f"  accepted:  {entry}" for entry in entries]
-        if rough := group.get("rough_entry"):
-            lines.append(f"    to hide no other bug, write that in place of: {rough}")
+        lines += _entry_lines(group)
         lines += _wrapped("    known:   ", group["known"])
         if summary.is_search:
             kept = f"; kept: {group['run']}" if group["run"] else ""
             lines.append(f"    in {counted(group['runs'], 'run')}{kept}")
     if repairs := summary.facts.get(REPAIRS):
         lines.append(f"  repaired:  {counted(repairs, 'refusal')} to start")
+    return lines
+
+
+def _allowed_lines(summary: Summary) -> list[str]:
+    """Return the exits that the verdict has allowed."""
+    lines = []
     if exits := summary.facts.get(EXITS_EXCUSED):
         when = "while a dependency was away"
         if summary.facts.get("faults", {}).get("kill-process"):
@@ -206,8 +245,9 @@ def _went_through(summary: Summary) -> list[str]:
 
 def _everyday_lines(summary: Summary) -> list[str]:
     lines: list[str] = []
-    width = max(map(len, summary.everyday), default=0)
-    for service, faults in summary.everyday.items():
+    rows = [(service_name(summary, name), faults) for name, faults in summary.everyday.items()]
+    width = max((len(service) for service, _ in rows), default=0)
+    for service, faults in rows:
         label = "" if lines else "tried:"
         lines += _wrapped(f"  {label:<11}{service:<{width}}  ", everyday_phrase(faults))
     return lines
@@ -229,14 +269,15 @@ def account_lines(summary: Summary) -> list[str]:
 def print_finding(results: Mapping[str, Any]) -> None:
     """Print the verdict of a run or search with its findings, or with what it proved."""
     summary = Summary.of(results)
+    thin = _wrapped("  thin:      ", lack_phrase(summary.thin))
     click.echo(
-        "\n".join([_headline(summary), *finding_lines(summary), *guarantee_lines([summary])])
+        "\n".join([_headline(summary), *thin, *finding_lines(summary), *guarantee_lines([summary])])
     )
 
 
-def print_worlds(summaries: Sequence[Summary], places: Sequence[str]) -> None:
+def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str = "") -> None:
     """Print what one scenario came to in several worlds: first those where it did not pass, then
-    the others together. `places` say what ran in each.
+    the others together. `places` say what ran in each, and `page` shows them all.
     """
     passed = [
         (one, place) for one, place in zip(summaries, places, strict=False) if one.valid is True
@@ -252,10 +293,11 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str]) -> None:
     whole = len(passed) == len(places)
     lines = [f"VALID  {runs[0].workload}: {where}" if whole else f"passed only with {where}:"]
     lines += [*guarantee_lines(runs), *_wrapped("  faults:    ", faults_phrase(runs))]
-    lines += [line for one in runs for line in _accepted_lines(one)]
+    lines += _accepted_in_short(runs)
+    lines += [line for one in runs for line in _allowed_lines(one)]
     lines += _promise(runs[0], verbose=False)
-    lines += [f"  report of {place}: {one.report}" for one, place in passed]
-    click.echo("\n".join(lines))
+    lines += [f"  report:    {page}"] if page else []
+    _print_lines(lines)
 
 
 def guarantee_lines(results: Iterable[Mapping[str, Any]]) -> list[str]:
@@ -269,7 +311,9 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
     """Return the first finding of each kind, wrapped, with the number of others like it."""
     results = RunResult.of(results)
     kinds = shown_kinds(results) if results.valid is False else []
-    kinds = [kind for kind in kinds or alike(results.evidence) if _matters(kind.first, results)]
+    kinds = kinds or alike(results.evidence)
+    excused = [kind for one in incidents(kinds) if one.is_accepted for kind in one.consequences]
+    kinds = [kind for kind in kinds if _matters(kind.first, results) and kind not in excused]
     lines = []
     causes = sum(is_cause(kind.first) for kind in kinds) if results.valid is False else 0
     shown = max(FINDINGS_SHOWN, min(causes, CAUSES_SHOWN))
@@ -315,7 +359,10 @@ def _counters(summary: Summary) -> list[str]:
     lines += [f"  {amount:>8}  {label}" for amount, label in totals(summary)]
     if summary.coverage:
         cells = ", ".join(f"{count:,} {kind}" for kind, count in summary.cells.items())
-        lines.append(f"  coverage:  {cells or 'no'} cells; {summary.coverage}")
+        reached = f"{cells or 'no'} cells"
+        if summary.system:  # the kinds of cells are named after the reference cluster
+            reached = f"{counted(sum(summary.cells.values()), 'state')} of the nodes"
+        lines.append(f"  coverage:  {reached}; {summary.coverage}")
     return lines
 
 
@@ -447,8 +494,10 @@ def print_json(results: Mapping[str, Any]) -> None:
 
 
 def _accepted_phrase(summaries: Iterable[Summary]) -> str:
-    causes = {signature_of(group) for one in summaries for group in one.accepted}
-    return f"; {counted(len(causes), 'accepted cause')}" if causes else ""
+    """Return for the headline of a pass how many causes the user's own entries have excused."""
+    passed = [one for one in summaries if one.valid is True]
+    groups = [group for one in passed for group in one.accepted if group["entries"]]
+    return f"; {accepted_phrase(groups)}" if groups else ""
 
 
 def _headline(summary: Summary) -> str:
@@ -470,5 +519,5 @@ def _headline(summary: Summary) -> str:
             where += f", seed {summary.seed}"
     interrupted = "; interrupted" if summary.interrupted else ""
     amount = f"{counted(seeds, 'seed')} in {summary.wall_s:.1f} s"
-    thin = f"; {thin_phrase(summary.thin)}" if summary.thin else ""
-    return f"{verdict}  {where}: {amount}, {result}{accepted}{thin}{interrupted}"
+    thin = " but thin" if summary.thin else ""
+    return f"{verdict}{thin}  {where}: {amount}, {result}{accepted}{interrupted}"

@@ -19,6 +19,7 @@ from commands.cli.terminal import guarded_streams, unguarded
 from harness.history.shown import printable
 
 PLAIN_LINE_INTERVAL_NS: Final = 5_000_000_000
+_COLUMNS_FOR_A_BAR: Final = 70
 _TICK_S: Final = 1.0
 _FIRST_TICK_S: Final = 10.0
 """Quick seeds have results before that, and need no other line."""
@@ -118,18 +119,24 @@ def _rich(what: str, total: int, unit: str) -> Iterator[Progress]:
     from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeElapsedColumn
     from rich.progress import Progress as Bar
+    from rich.table import Column
 
+    def words(text: str, style: str = "none") -> TextColumn:
+        # Rich narrows the columns that may wrap, and leaves the numbers whole.
+        return TextColumn(text, style=style, markup=False, table_column=Column())
+
+    console = Console(file=unguarded(sys.stderr))
     columns = (
-        TextColumn("{task.description}"),
-        BarColumn(),
-        MofNCompleteColumn(),
+        words("{task.description}"),
+        *([BarColumn(console.width // 5)] if console.width >= _COLUMNS_FOR_A_BAR else []),
+        MofNCompleteColumn(table_column=Column(no_wrap=True)),
         TextColumn(f"{unit}s" if unit else ""),
-        TimeElapsedColumn(),
-        TextColumn("{task.fields[note]}", style="dim", markup=False),
+        TimeElapsedColumn(table_column=Column(no_wrap=True)),
+        words("{task.fields[note]}", "dim"),
     )
     threads = {*threading.enumerate()}
     # The bar takes over both streams, to print above itself.
-    with Bar(*columns, console=Console(file=unguarded(sys.stderr))) as bar, guarded_streams():
+    with Bar(*columns, console=console) as bar, guarded_streams():
         for thread in {*threading.enumerate()} - threads:
             thread.name = PROGRESS_THREAD
         task = bar.add_task(printable(what), total=total or None, note="")

@@ -110,6 +110,8 @@ def _run(request: Request) -> int:
 
 def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]:
     """Run the scenarios and print what they came to; after Ctrl-C, those that have ended."""
+    from reports.worlds_page import write_worlds_page
+
     store, start_time = Store(request.store), start_time_now()
     silent = request.json and request.quiet
     together = len(scenarios) > 1 and not request.verbose
@@ -133,8 +135,11 @@ def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]
             if summary.interrupted:
                 break
     finally:
+        page = write_worlds_page(summaries, places) if len(scenarios) > 1 else ""
         if together and not silent:
-            print_worlds(summaries, places)
+            print_worlds(summaries, places, page)
+        elif page and not silent:
+            click.echo(f"report of all worlds: {page}")
     return summaries
 
 

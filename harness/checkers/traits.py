@@ -32,6 +32,8 @@ class Tick(NamedTuple):
     """Whether runs that lack its facts have not promised it."""
     caveat: str = ""
     """Follows the evidence, unless its facts are zero."""
+    invariant: str = ""
+    """The one rule that it stands for, if its checker judges each of several by itself."""
 
 
 class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -1,12 +1,6 @@
 "use strict";
 // The chart of clock offsets: one line for each clock that was measured or changed.
 
-const CLOCK_COLOURS = ["leader", "applied", "hit", "candidate", "halted", "paused"];
-
-function clockColour(number) {
-  return CLOCK_COLOURS[number % CLOCK_COLOURS.length];
-}
-
 function clockName({ node, clock }) {
   return clock === "wall" ? node : `${node} (${clock})`;
 }
@@ -25,7 +19,7 @@ function clockPanel(clocks, bands) {
       for (const offset of [-far, 0, far]) context.fillRect(GUTTER, Math.round(y(offset)), pen.width, 1);
       context.lineWidth = 1.5;
       clocks.forEach(({ points }, number) => {
-        context.strokeStyle = context.fillStyle = colour[clockColour(number)];
+        context.strokeStyle = context.fillStyle = colour[seriesColour(number)];
         context.beginPath();
         for (let at = 0; at < points.length; at += 2) context.lineTo(pen.x(points[at]), y(points[at + 1]));
         context.stroke();

@@ -17,7 +17,10 @@ function connectLogs(stage, panel, hair) {
 
   const findings = rows.filter((row) => row.matches(".log-finding"));
   scrollTo(findings.find((row) => row.children[1].textContent === "finding 1") || findings[0]);
-  for (const button of document.querySelectorAll(".jump")) button.addEventListener("click", () => show(Number(button.dataset.at)));
+  // The charts may show a story without its violation, and the logs stay with them.
+  const { view } = panel;
+  if (view.story?.at_us > view.right) show(view.right);
+  for (const button of document.querySelectorAll(".jump")) button.addEventListener("click", () => show(Math.min(view.right, Number(button.dataset.at))));
   let pressedX = 0;
   stage.addEventListener("pointerdown", (event) => { pressedX = event.clientX; });
   stage.addEventListener("pointerup", (event) => {

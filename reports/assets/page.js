@@ -34,10 +34,9 @@ function addPanel(stage, view, title, legend, parts) {
   section.append(header, canvas);
   stage.append(section);
   const draw = (pen) => {
+    if (view.story) drawMoments(pen, view.story.events.map((event) => event.at_us), pen.colour.faint, 1);
     parts.draw(pen);
-    if (!(view.finding >= pen.left && view.finding <= pen.right)) return;
-    pen.context.fillStyle = pen.colour.invalid;
-    for (let y = 0; y < parts.height; y += 7) pen.context.fillRect(pen.x(view.finding) - 0.5, y, 1, 4);
+    if (view.story) drawMoments(pen, [view.story.at_us], pen.colour.invalid, 4);
   };
   return new Panel(view, { canvas, ...parts, draw });
 }
@@ -65,7 +64,7 @@ async function main() {
   const operations = await loadOperations(raw.operations);
   const stage = document.getElementById("stage");
   const view = new View(raw.end_us);
-  view.finding = document.querySelector(".verdict.invalid") ? raw.findings[0]?.at_us : undefined;
+  if (raw.stories.length) view.showStory(raw.stories[0]);
   const counts = {
     operations: operations.count, total: operations.total, threads: 0, threadsTotal: 0, boxes: 0,
     bands: raw.bands.length, clocks: raw.clocks.length, lanes: raw.lanes.length, isRaft: raw.lanes.some((lane) => lane.applied.length), findings: raw.findings.length,
@@ -79,40 +78,44 @@ async function main() {
   const faultNames = new Map(Object.entries(raw.fault_names));
   const nameOf = (label) => faultNames.get(label) ?? label;
   const bands = raw.bands.map((band) => ({ ...band, name: nameOf(band.label) }));
-  const faults = PROCESS_FAULTS.filter((label) => bands.some((band) => band.label === label)).map((label) => [label, nameOf(label)]);
-  if (bands.length) panels.push(addPanel(stage, view, "Faults", faults, faultsPanel(bands, raw.band_kinds)));
+  const story = view.story && addPanel(stage, view, "Events of the finding", [], storyPanel(view));
+  if (story) panels.push(story);
+  if (bands.length) panels.push(addPanel(stage, view, "Faults", [], faultsPanel(bands, raw.band_kinds)));
   if (raw.lanes.length) {
-    const ends = [["hit", "crash point", "▼"], ["soft", "process exited", "▮"], ["valid", "start", "▲"], ["hit", "false durability claim", "●"]];
-    const isLed = raw.lanes.some((lane) => lane.spans.some((span) => span.includes("leader")));
-    const roles = isLed ? [["leader", "leader"], ["follower", "follower"]] : [["follower", "running"]];
-    panels.push(addPanel(stage, view, counts.isRaft ? "Replicas" : "Nodes", !counts.isRaft ? [...roles, ["paused", "paused"], ...ends] : [
-      ["leader", "leader"], ["follower", "follower"], ["candidate", "candidate"], ["paused", "paused"], ["halted", "halted"], ["planned", "halted as planned"],
-      ["applied", "applied index"], ...ends, ["applied", "snapshot", "◆"], ["leader", "snapshot installed", "◆"],
-    ], lanesPanel(raw.lanes, raw.findings)));
+    panels.push(addPanel(stage, view, counts.isRaft ? "Replicas" : "Nodes", lanesLegend(raw.lanes), lanesPanel(raw.lanes, raw.findings, view)));
+  }
+  const outcomes = outcomesLegend(operations);
+  if (operations.count) {
+    panels.push(addPanel(stage, view, "Operations", outcomes.map(([colour, words]) => [colour, words]), operationsPanel(operations, raw.bands, counts)));
   }
   if (raw.clocks.length) {
-    panels.push(addPanel(stage, view, "Clock offsets", raw.clocks.map((series, number) => [clockColour(number), clockName(series)]), clockPanel(raw.clocks, raw.bands)));
+    panels.push(addPanel(stage, view, "Clock offsets", raw.clocks.map((series, number) => [seriesColour(number), clockName(series)]), clockPanel(raw.clocks, raw.bands)));
   }
   if (operations.count) {
-    const types = [["ok", "ok", "●"], ["info", "info: outcome unknown", "▲"], ["fail", "fail: no effect", "✕"]];
-    panels.push(addPanel(stage, view, "Latency of operations", types, latencyPanel(operations, raw.bands)));
+    panels.push(addPanel(stage, view, "Latency of operations", outcomes, latencyPanel(operations, raw.bands)));
     if (raw.rates.outcome.length) panels.push(...addRatePanels(stage, view, raw.rates, raw.bands));
-    panels.push(addPanel(stage, view, "Operations", types.map(([colour, words]) => [colour, words]), operationsPanel(operations, raw.bands, counts)));
   }
   const hair = addOverlay(stage, "hair");
   const range = addOverlay(stage, "range");
   listen(stage, view, panels, document.getElementById("tip"), hair, range);
-  connectLogs(stage, panels[0], hair);
 
   const words = document.getElementById("window");
-  view.followers.push(() => { words.textContent = `${seconds(view.left, view.span / 1000)} to ${seconds(view.right, view.span / 1000)}`; });
+  view.followers.push(() => { words.textContent = `${seconds(view.left, view.span / 1000)} to ${seconds(view.right, view.span / 1000)}` + (view.span < view.end ? ` of ${duration(view.end)}` : ""); });
   document.getElementById("whole").addEventListener("click", () => view.whole());
+  document.getElementById("to-story")?.addEventListener("click", () => view.showStory(view.story));
   for (const button of document.querySelectorAll(".jump")) {
     button.addEventListener("click", () => {
-      view.focus(Number(button.dataset.at));
+      const chosen = raw.stories.find((one) => one.number === Number(button.dataset.card));
+      if (chosen) {
+        story.resize(storyHeight(chosen));
+        view.showStory(chosen);
+      } else {
+        view.focus(Number(button.dataset.at));
+      }
       document.getElementById("charts").scrollIntoView();
     });
   }
+  connectLogs(stage, panels[0], hair);
   new ResizeObserver(() => view.changed()).observe(stage);
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => view.changed());
 

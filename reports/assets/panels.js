@@ -5,7 +5,7 @@ const TYPE_COLOURS = ["ok", "fail", "info"];
 const THREADS_MAX = 60;
 const DENSE = 20000;
 const STACK_MAX = 6;
-const PROCESS_FAULTS = ["kill", "power", "pause"];
+const PROCESS_FAULTS = ["kill", "power", "pause", "clean-stop"];
 
 // ---- faults: one row per kind, a box per fault -----------------------------------------------------------------
 
@@ -43,9 +43,11 @@ function faultsPanel(bands, kinds) {
 // Overlapping faults of one kind get separate rows, up to STACK_MAX; the rest share the last row.
 function stackedRows(bands, kinds) {
   const rows = [];
-  for (const kind of kinds) {
+  // All faults have one colour, so the most common ones are told apart by their rows.
+  const rowOf = (band) => (band.kind === "processes" && PROCESS_FAULTS.includes(band.label) ? band.name : band.kind);
+  for (const kind of new Set(kinds.flatMap((one) => bands.filter((band) => band.kind === one).map(rowOf).sort()))) {
     const own = [];
-    for (const band of bands.filter((candidate) => candidate.kind === kind)) {
+    for (const band of bands.filter((candidate) => rowOf(candidate) === kind)) {
       let row = own.find((candidate) => candidate.until <= band.start_us);
       if (!row && own.length < STACK_MAX) own.push(row = { kind, name: own.length ? "" : kind, until: 0, bands: [] });
       row = row || own.at(-1);
@@ -60,16 +62,15 @@ function stackedRows(bands, kinds) {
 function drawBand(pen, { x, width, y }, band, kind) {
   const { context, colour } = pen;
   const struck = kind === "crash points";
-  const own = kind === "processes" && PROCESS_FAULTS.includes(band.label);
-  context.globalAlpha = struck ? 1 : own ? 0.6 : 0.28;
-  context.fillStyle = struck ? colour.hit : own ? colour[band.label] : colour["band-ink"];
+  context.globalAlpha = struck || width < 8 ? 0.7 : 0.25;
+  context.fillStyle = colour.fault;
   context.beginPath();
   context.roundRect(x, y, width, 16, 3);
   context.fill();
   context.globalAlpha = 1;
   if (struck) return;
   const from = Math.max(x, GUTTER) + 6;
-  [`${band.name} ${band.target}`, band.name].some((text) => drawText(pen, text, from, y + 8.5, x + width - from - 4, colour.ink));
+  [`${band.name} ${band.target}`, kind === band.name ? band.target : band.name].some((text) => drawText(pen, text, from, y + 8.5, x + width - from - 4, colour.ink));
 }
 
 // ---- replicas: role and term, applied index, marks ---------------------------------------------------------------
@@ -78,18 +79,29 @@ const LANE_WITH_INDEX = 84;
 const LANE_WITHOUT_INDEX = 58;
 const LABELLED = ["hit", "halt", "claim", "stop"];
 const STATE_WORDS = { pre_candidate: "pre-candidate", planned: "halted as planned" };
+const STATE_COLOURS = { pre_candidate: "candidate", running: "follower" };
 const SIGNS = {
-  hit: { colour: "hit", path: (c, x, y) => { c.moveTo(x - 5, y - 5); c.lineTo(x + 5, y - 5); c.lineTo(x, y + 4); } },
-  halt: { colour: "halted", path: (c, x, y) => c.rect(x - 4, y - 4, 8, 8) },
-  planned: { colour: "planned", path: (c, x, y) => c.rect(x - 4, y - 4, 8, 8) },
-  start: { colour: "valid", path: (c, x, y) => { c.moveTo(x - 4, y + 4); c.lineTo(x + 4, y + 4); c.lineTo(x, y - 4); } },
-  stop: { colour: "soft", path: (c, x, y) => { c.rect(x - 1.5, y - 5, 3, 10); } },
-  snapshot: { colour: "applied", path: (c, x, y) => { c.moveTo(x, y - 5); c.lineTo(x + 5, y); c.lineTo(x, y + 5); c.lineTo(x - 5, y); } },
-  install: { colour: "leader", path: (c, x, y) => { c.moveTo(x, y - 5); c.lineTo(x + 5, y); c.lineTo(x, y + 5); c.lineTo(x - 5, y); } },
-  claim: { colour: "hit", path: (c, x, y) => { c.arc(x, y, 4.5, 0, 7); } },
+  hit: { colour: "fault", words: "crash point", text: "▼", path: (c, x, y) => { c.moveTo(x - 5, y - 5); c.lineTo(x + 5, y - 5); c.lineTo(x, y + 4); } },
+  halt: { colour: "halted", words: "halted", path: (c, x, y) => c.rect(x - 4, y - 4, 8, 8) },
+  planned: { colour: "planned", words: "halted as planned", path: (c, x, y) => c.rect(x - 4, y - 4, 8, 8) },
+  start: { colour: "soft", words: "start", text: "▲", path: (c, x, y) => { c.moveTo(x - 4, y + 4); c.lineTo(x + 4, y + 4); c.lineTo(x, y - 4); } },
+  stop: { colour: "soft", words: "process exited", text: "▮", path: (c, x, y) => { c.rect(x - 1.5, y - 5, 3, 10); } },
+  snapshot: { colour: "applied", words: "snapshot", text: "◆", path: (c, x, y) => { c.moveTo(x, y - 5); c.lineTo(x + 5, y); c.lineTo(x, y + 5); c.lineTo(x - 5, y); } },
+  install: { colour: "applied", words: "snapshot installed", text: "▶", path: (c, x, y) => { c.moveTo(x - 4, y - 5); c.lineTo(x + 5, y); c.lineTo(x - 4, y + 5); } },
+  claim: { colour: "invalid", words: "reported as synced, but was not", text: "●", path: (c, x, y) => { c.arc(x, y, 4.5, 0, 7); } },
 };
 
-function lanesPanel(lanes, findings) {
+function lanesLegend(lanes) {
+  const states = new Set(lanes.flatMap((lane) => lane.spans.map(([, , state]) => (state === "pre_candidate" ? "candidate" : state))));
+  const signs = new Set(lanes.flatMap((lane) => lane.marks.map(([, sign]) => sign)));
+  return [
+    ...["leader", "candidate", "follower", "running", "paused"].filter((state) => states.has(state)).map((state) => [STATE_COLOURS[state] || state, state]),
+    ...(lanes.some((lane) => lane.applied.length) ? [["applied", "applied index", "━"]] : []),
+    ...Object.entries(SIGNS).filter(([sign]) => signs.has(sign)).map(([, { colour, words, text }]) => [colour, words, text]),
+  ];
+}
+
+function lanesPanel(lanes, findings, view) {
   const groups = new Set(lanes.map((lane) => lane.group)).size > 1;
   const highest = Math.max(1, ...lanes.flatMap((lane) => [...Array(lane.applied.length / 2).keys()].map((at) => lane.applied[2 * at + 1])));
   const own = lanes.map((lane) => findings.filter((finding) => finding.node === lane.node));
@@ -103,7 +115,8 @@ function lanesPanel(lanes, findings) {
         const top = number * LANE;
         drawApplied(pen, lane.applied, top + 30, LANE - 36, highest);
         for (const span of lane.spans) drawState(pen, span, top + 6);
-        drawMarks(pen, lane.marks, top + 35);
+        // In a run without a violation, no mark needs a label until the reader zooms in.
+        drawMarks(pen, lane.marks, top + 35, view.story || view.span < view.end / 2 ? LABELLED : []);
         for (const finding of own[number]) drawFinding(pen, finding, top, top + LANE);
         pen.context.fillStyle = pen.colour.grid;
         if (number) pen.context.fillRect(0, top, pen.width, 1);
@@ -138,7 +151,7 @@ function lanesPanel(lanes, findings) {
 function drawState(pen, [start, end, state, term], top) {
   if (end < pen.left || start > pen.right) return;
   const { context, colour } = pen;
-  const name = { pre_candidate: "candidate", running: "follower" }[state] || state;
+  const name = STATE_COLOURS[state] || state;
   const x = Math.max(GUTTER - 2, pen.x(start));
   const width = Math.max(1, Math.min(pen.width + 2, pen.x(end)) - x);
   if (name === "down") {
@@ -202,7 +215,7 @@ function drawApplied(pen, applied, top, height, highest) {
 }
 
 // Draw the marks on one row and their labels below, crash points first, as far as they fit.
-function drawMarks(pen, marks, y) {
+function drawMarks(pen, marks, y, labelled) {
   const { context, colour } = pen;
   const visible = marks.filter(([at]) => at >= pen.left && at <= pen.right);
   context.strokeStyle = colour.card;
@@ -217,9 +230,9 @@ function drawMarks(pen, marks, y) {
     context.fill();
   }
   context.lineWidth = 1;
-  context.font = "600 11px " + pen.sans;
+  context.font = "11px " + pen.sans;
   const taken = [];
-  for (const wanted of LABELLED) {
+  for (const wanted of labelled) {
     for (const [at, sign, label] of visible) {
       if (sign === wanted && label) drawMarkLabel(pen, pen.x(at), y + 15, label, colour[SIGNS[sign].colour], taken);
     }
@@ -297,6 +310,11 @@ function lastApplied(applied, at) {
 }
 
 // ---- latencies: one point per operation, logarithmic --------------------------------------------------------------
+
+function outcomesLegend(operations) {
+  const drawn = new Set(operations.type.filter((_, row) => operations.process[row] !== NEMESIS));
+  return [["ok", "ok", "●"], ["fail", "fail: no effect", "✕"], ["info", "info: outcome unknown", "▲"]].filter((_, type) => drawn.has(type));
+}
 
 function latencyPanel(operations, bands) {
   const HEIGHT = 190;
@@ -456,7 +474,7 @@ function operationsPanel(operations, bands, drawn) {
           if (end < GUTTER || (type === 0 && end - covered < 0.8)) continue;
           covered = Math.max(covered, end);
           const nemesis = operations.process[row] === NEMESIS;
-          context.fillStyle = nemesis ? colour["band-ink"] : colour[TYPE_COLOURS[type]];
+          context.fillStyle = nemesis ? colour.fault : colour[TYPE_COLOURS[type]];
           context.globalAlpha = nemesis ? 0.4 : type === 0 ? 0.75 : 1;
           if (end - x < 4) {
             context.fillRect(x, y, end - x, ROW - 5);

@@ -2,13 +2,12 @@
 // The charts of rates and latency quantiles over time, with a line per operation or per outcome.
 
 const RATE_HEIGHT = 130;
-const LINE_COLOURS = ["ok", "info", "fail", "leader", "applied", "hit"];
 
 // What both charts show: `rates[grouping.by]` holds the series.
 const grouping = { by: "operation" };
 
 function lineColour(series, number) {
-  return grouping.by === "outcome" ? series.name : LINE_COLOURS[number % LINE_COLOURS.length];
+  return grouping.by === "outcome" ? series.name : seriesColour(number);
 }
 
 function lineLegend(rates) {
@@ -24,9 +23,12 @@ function drawLine(pen, rates, values, y, missing) {
   values.forEach((value, place) => {
     if (value === missing) { open = false; return; }
     const x = pen.x((place + 0.5) * rates.width_us);
+    // The lines reach both ends of the run, because a failure often opens there.
+    if (place === 0) { context.moveTo(pen.x(0), y(value)); open = true; }
     if (open) context.lineTo(x, y(value));
     else context.moveTo(x, y(value));
-    if (!open && (place + 1 === values.length || values[place + 1] === missing)) context.lineTo(x + 2, y(value));
+    if (place + 1 === values.length) context.lineTo(pen.x(values.length * rates.width_us), y(value));
+    else if (!open && values[place + 1] === missing) context.lineTo(x + 2, y(value));
     open = true;
   });
   context.stroke();

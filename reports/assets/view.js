@@ -20,7 +20,14 @@ class View {
     const middle = (left + right) / 2;
     this.left = Math.max(0, Math.min(this.end - span, middle - span / 2));
     this.right = this.left + span;
+    this.isOnStory = false;
     this.changed();
+  }
+
+  showStory(story) {
+    this.story = story;
+    this.show(story.left_us, story.right_us);
+    this.isOnStory = true;
   }
 
   zoom(factor, around) { this.show(around - (around - this.left) * factor, around + (this.right - around) * factor); }
@@ -48,12 +55,22 @@ function palette() {
   return new Proxy({}, { get: (_, name) => style.getPropertyValue("--" + name).trim() });
 }
 
+// The colours of lines that stand for a name, such as an operation or a node, and mean nothing else.
+function seriesColour(number) {
+  return `series-${number % 6}`;
+}
+
 class Panel {
   // `draw(pen)` paints; `find(x, y, pen)` returns the tooltip at a point, [title, ...lines], or null.
   constructor(view, { canvas, height, draw, find }) {
-    Object.assign(this, { view, canvas, height, draw, find });
-    canvas.style.height = height + "px";
+    Object.assign(this, { view, canvas, draw, find });
+    this.resize(height);
     view.followers.push(() => this.paint());
+  }
+
+  resize(height) {
+    this.height = height;
+    this.canvas.style.height = height + "px";
   }
 
   pen() {
@@ -157,8 +174,8 @@ function listen(stage, view, panels, tip, hair, range) {
   stage.addEventListener("wheel", (event) => {
     if (event.target.tagName !== "CANVAS") return;
     const sideways = Math.abs(event.deltaX) > Math.abs(event.deltaY);
-    // When fully zoomed out, scrolling down scrolls the page.
-    if (!sideways && event.deltaY > 0 && view.span >= view.end) return;
+    // Unless the reader has zoomed in, scrolling down scrolls the page.
+    if (!sideways && event.deltaY > 0 && (view.isOnStory || view.span >= view.end)) return;
     event.preventDefault();
     if (sideways) view.move((event.deltaX / 800) * view.span);
     else view.zoom(1.0018 ** event.deltaY, place(event).us);

@@ -85,7 +85,10 @@ def test_a_search_keeps_apart_what_collides(flaw: str, first: str, capsys) -> No
     code = main([*words.split(), "--system", flawed_memory.__file__])
 
     printed = capsys.readouterr()
-    assert (code, printed.out.split(" on ")[0]) == (0, f"VALID  {first.replace('+', ', ')}")
+    assert (code, printed.out.split(" on ")[0].replace(" but thin", "")) == (
+        0,
+        f"VALID  {first.replace('+', ', ')}",
+    )
     assert ("seeds of their own for set:" in printed.err) == (flaw != "none")
     kept = re.findall(r"kept: (\S+)", printed.out)
     verdicts = [json.loads(Path(run, "results.json").read_text())["valid"] for run in kept]

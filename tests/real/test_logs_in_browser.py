@@ -61,6 +61,7 @@ def test_a_click_on_a_chart_takes_the_logs_there_and_a_button_back(browser, repo
     """The chart begins after a gutter of 104 pixels, and the run lasts 910 ms."""
     page = browser.page(report)
     page.evaluate("document.querySelector('#charts').scrollIntoView({behavior: 'instant'})")
+    page.evaluate("document.querySelector('#whole').click()")
     chart = box(page, "canvas[aria-label=Nodes]")
     x = chart["left"] + 104 + (chart["width"] - 104) * 800 / 910
 

@@ -134,6 +134,7 @@ def test_nodes_of_another_system_are_running(opened: Callable[..., Page]) -> Non
     assert legend.startswith("Nodes")
     assert "running" in legend
     assert "follower" not in legend
+    assert "crash point" not in legend
 
 
 @pytest.mark.parametrize(
@@ -164,7 +165,7 @@ def test_no_chart_is_blank(opened: Callable[..., Page]) -> None:
         " return new Set(new Uint32Array(pixels.buffer)).size; })"
     )
 
-    assert len(colours) == 7
+    assert len(colours) == 8
     assert min(colours) > 5
 
 
@@ -237,9 +238,23 @@ def test_shift_drag_moves_the_window(opened: Callable[..., Page]) -> None:
     assert right - left == pytest.approx(4_000_000)
 
 
+def test_a_failure_opens_on_its_story(opened: Callable[..., Page]) -> None:
+    """The story begins high on the first screen, and scrolling past the charts does not zoom."""
+    page = opened(render(synthetic_run(False)), width=1280)
+    left, right = window(page)
+    titles = page.evaluate("[...document.querySelectorAll('.panel h3')].map((h) => h.innerText)")
+
+    assert left < 2_910_000 < right < left + 15_000_000 / 10
+    assert titles[:4] == ["Events of the finding", "Faults", "Replicas", "Operations"]
+    assert page.evaluate("document.querySelector('.lines').getBoundingClientRect().top") < 480
+    page.mouse("mouseWheel", *middle(page, "Replicas"), deltaX=0, deltaY=200)
+    assert window(page) == (left, right)
+
+
 def test_finding_jumps_to_its_time(opened: Callable[..., Page]) -> None:
     """A click on a finding's time shows that stretch of the charts."""
     page = opened(render(synthetic_run(False)))
+    page.evaluate("REPRISE.view.whole()")
     page.evaluate("document.querySelector('#finding-1 .jump').click()")
     page.settle()
     left, right = window(page)
@@ -251,6 +266,7 @@ def test_finding_jumps_to_its_time(opened: Callable[..., Page]) -> None:
 def test_hovering_shows_the_state_of_a_replica(opened: Callable[..., Page]) -> None:
     """The pointer over a replica says what it was, in words."""
     page = opened(render(synthetic_run(False)))
+    page.evaluate("REPRISE.view.whole()")
     x, _ = middle(page, "Replicas")
     top = page.evaluate(
         "document.querySelector('canvas[aria-label=\"Replicas\"]').getBoundingClientRect().top"

@@ -47,17 +47,25 @@ class PromiseChecker:
         self.name = definition.name
         self._patience_ns = patience_ns
         self._rules = rules
-        ticks = {
-            rule.name: self._tick(rule.name, _words(rule), "answer" if rule.action else "operation")
-            for rule in definition.rules
-        }
+        ticks = {rule.name: self._tick_of_rule(rule) for rule in definition.rules}
         if (model := definition.kind.model) is not None:
             ticks[_MODEL] = self._tick(_MODEL, f"linearizable as {model.__name__}", "operation")
         self._checks = [*ticks]
         self.traits = Traits(judges_part=True, ticks=tuple(ticks.values()))
 
     def _tick(self, check: str, words: str, noun: str) -> Tick:
-        return Tick(f"{self.name}: {words}", f"{{{self._fact(check)}:{noun}}}")
+        return Tick(f"{self.name}: {words}", f"{{{self._fact(check)}:{noun}}}", invariant=check)
+
+    def _tick_of_rule(self, rule: Rule) -> Tick:
+        tick = self._tick(rule.name, _words(rule), "call" if rule.action else "operation")
+        evidence, writes = tick.evidence, [one.name for one in self.definition.writes]
+        if rule.action:
+            evidence += f" of {rule.action.name}"
+            # A few reads may have checked hundreds of writes.
+            if writes and rule.action.name not in writes and self.name.isidentifier():
+                acknowledged = f"{{{self.name}_writes_acknowledged:acknowledged call}}"
+                evidence += f", for {acknowledged} of {' or '.join(writes)}"
+        return tick._replace(evidence=evidence, invariant=_invariant(rule))
 
     def _fact(self, check: str) -> str:
         return re.sub(r"\W", "_", f"{self.name}_{check}_checks")
@@ -98,6 +106,10 @@ def definition_in(checkers: Iterable[Checker]) -> Definition | None:
 
 def _words(rule: Rule) -> str:
     return rule.name.replace("_", " ").strip()
+
+
+def _invariant(rule: Rule) -> str:
+    return _words(rule).replace(" ", "-")
 
 
 def _with_rule(words: str, rule: Rule) -> str:
@@ -280,5 +292,4 @@ class _Judge:
         if not self._run.is_cut_off:  # that check only decides whether the run goes on
             writes = [call_of(one) for one in self._operations if not is_read(one.argument)]
             fields[FOLLOWED] = offending_values(breach.error, writes)
-        invariant = _words(rule).replace(" ", "-")
-        self.evidence.append(finding(self._definition.name, invariant, what, **fields))
+        self.evidence.append(finding(self._definition.name, _invariant(rule), what, **fields))

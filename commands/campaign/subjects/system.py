@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -110,8 +111,11 @@ class SystemUnderTest(Subject):
 
     def run_name(self, scenario: Scenario) -> str:
         workloads = "+".join(Path(name).stem for name in workloads_in(scenario.workload))
-        files = f"{workloads}-{Path(scenario.system).stem}"
-        return scenario.name or folder_name(files)
+        system = Path(scenario.system).stem
+        if system == "system":  # the usual name of the file says nothing
+            with suppress(UserMistake):  # an edit during a search must not lose its failure
+                system = load_system_of(scenario).name or system
+        return scenario.name or folder_name(f"{workloads}-{system}")
 
     def describe_nodes(self, scenario: Scenario) -> str:
         return scenario.system

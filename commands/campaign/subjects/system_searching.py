@@ -15,7 +15,12 @@ from commands.campaign.subjects.searching import Searching
 from commands.campaign.systems.faults import faults_left_out
 from commands.campaign.systems.supported_workloads import Probe, supported_workloads
 from commands.campaign.systems.versions import set_versions
-from commands.campaign.systems.went_through import draws_episodes, left_out, went_through
+from commands.campaign.systems.went_through import (
+    draws_episodes,
+    left_out,
+    tests_a_database,
+    went_through,
+)
 from harness.errors import UserMistake, allowed_names
 from harness.history.joint import JOINABLE
 from harness.scenario import Scenario
@@ -55,7 +60,9 @@ class SystemSearching(Searching):
         profiles: bool,
     ) -> dict[str, Any]:
         system = self.system(scenario)
-        happened, never = went_through(facts, type(system), scenario.nodes)
+        happened, never = went_through(
+            facts, type(system), scenario.nodes, is_database=tests_a_database(workloads)
+        )
         never += left_out(scenario, system, facts, workloads, profiles=profiles)
         drawn = self.kinds_of_fault(scenario, profiles=profiles)
         has_episodes = draws_episodes(scenario, profiles=profiles)

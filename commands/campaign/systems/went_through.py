@@ -49,6 +49,11 @@ def draws_episodes(scenario: Scenario, *, profiles: bool = True) -> bool:
     return EPISODES in scenario.nemesis or (profiles and not as_named and not scenario.faults)
 
 
+def tests_a_database(workloads: Collection[str]) -> bool:
+    """Return whether a search ran a workload of databases, and not only jobs or own promises."""
+    return any(name in ON_SYSTEMS and name != "jobs" for name in workloads)
+
+
 def left_out(
     scenario: Scenario,
     system: System,
@@ -81,18 +86,32 @@ def left_out(
     counts = {what: one for what, one in counts.items() if one[0] not in idle}
     soon, never = [], []
     is_yaml = is_only_yaml(type(system))
-    containers = containers_of(system)
     if missed := [what for what, (name, count) in counts.items() if name in drawn and not count]:
         soon.append(_not_yet(f"no node had {_listed(missed)}: search longer"))
     # A nemesis such as ``timed`` makes the kinds of fault of others.
     if not_drawn := [name for name in not_drawn if name not in struck_kinds(facts)]:
         stated = "faults in x-reprise at the top" if is_yaml else "the attribute faults"
         where = "--nemesis" if scenario.nemesis else stated
+        # Episodes slow a disk down whether or not this nemesis is drawn.
+        if faults.get("disk-slow"):
+            not_drawn = ["disk (I/O errors)" if name == "disk" else name for name in not_drawn]
         never.append(
             f"faults not drawn: {', '.join(not_drawn)} (add them to {where}, or give --nemesis all)"
         )
     if is_blind:
         never.append("no node crashed at a message: install iptables, or use --world sim")
+    if tests_a_database(workloads):
+        never += _left_out_of_a_database(scenario, system, workloads)
+    return [*soon, *map(Never, never)]
+
+
+def _left_out_of_a_database(
+    scenario: Scenario, system: System, workloads: Collection[str]
+) -> list[str]:
+    """Return the hooks and workloads that the search of a database has not used."""
+    never = []
+    is_yaml = is_only_yaml(type(system))
+    containers = containers_of(system)
     if scenario.nodes > 2 and not changes_members(type(system)):
         reason = "" if is_yaml else ": the system has no method remove_member"
         never.append(f"no member was replaced{reason}")
@@ -107,7 +126,7 @@ def left_out(
         never.append(
             f"workloads not run: {needs}; name one, if the client has the methods in brackets"
         )
-    return [*soon, *map(Never, never)]
+    return never
 
 
 def _in_python(system: type[System], advice: str) -> str:
@@ -138,10 +157,10 @@ def _no_call(name: str, episodes: Mapping[str, int]) -> Never:
 
 
 def went_through(
-    facts: Mapping[str, Any], system: type[System], nodes: int
+    facts: Mapping[str, Any], system: type[System], nodes: int, *, is_database: bool = True
 ) -> tuple[dict[str, int], list[Never]]:
     """Return how often each thing happened according to the summed `facts`, and those that never
-    did.
+    did. Only a database is expected to have snapshots, maintenance and a leader.
     """
     episodes = facts.get("episodes", {})
     succeeded = sum(one.get("ok", 0) for one in facts.get("operations", {}).values())
@@ -150,9 +169,10 @@ def went_through(
         "no file was made, renamed or deleted under load: "
         f"perhaps no snapshot was taken{_in_python(system, 'attribute draws')}"
     )
+    is_replicated = is_database or system.leader is not System.leader
     rows = [
         ("successful operations", succeeded, Never("no operation succeeded")),
-        *(_of_a_cluster(facts, system) if nodes > 1 else ()),
+        *(_of_a_cluster(facts, system) if nodes > 1 and is_replicated else ()),
         ("restarts", facts.get("restarts", 0), _not_yet("no node was restarted", *_CRASHES)),
         ("power losses", facts.get("power_losses", 0), _not_yet("no node lost its power", "power")),
         (
@@ -163,7 +183,7 @@ def went_through(
         (
             "files made, renamed or deleted under load",
             episodes.get("files replaced", 0),
-            Never(no_file),
+            Never(no_file if is_database else ""),
         ),
         *[
             (f"calls of {name}", episodes.get(f"maintenance {name}", 0), _no_call(name, episodes))
@@ -185,7 +205,7 @@ def went_through(
     rows += [("", 0, Never(words)) for words in in_vain(facts)]
     if torn := facts.get(WRITES_TORN):
         rows.append(("torn writes", torn, Never("")))
-    if not system.maintenance:
+    if is_database and not system.maintenance:
         advice = _in_python(system, "attribute maintenance")
         no_names = f"no maintenance ran: the system names none{advice}"
         rows.append(("", 0, Never(no_names)))
@@ -195,7 +215,7 @@ def went_through(
         rows.append(("members removed and added again", removed, stayed))
     rows += [("", 0, _not_yet(never)) for never in (*never_ended(facts), *never_met(facts))]
     return {what: count for what, count, _ in rows if count}, [
-        never for _, count, never in rows if not count
+        never for _, count, never in rows if never.words and not count
     ]
 
 

@@ -185,10 +185,9 @@ def test_a_search_that_lacks_a_kind_of_fault_is_thin(found: Any, capsys) -> None
 
     print_summary(summary)
 
-    headline = capsys.readouterr().out.splitlines()[0]
-    assert re.search(
-        r"^VALID.*; thin: no power loss or pause yet \(--budget \d+m should do\)", headline
-    )
+    headline, lack, *_ = capsys.readouterr().out.splitlines()
+    assert headline.startswith("VALID but thin  ")
+    assert re.fullmatch(r"  thin: +no power loss or pause yet \(--budget \d+m should do\)", lack)
     assert summary.never[: len(summary.never_yet)] == summary.never_yet
     assert "no node lost its power" in summary.never_yet
     assert not any("upgraded" in words for words in summary.never_yet)

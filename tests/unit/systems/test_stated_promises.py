@@ -1,6 +1,7 @@
 """Promises in a user's file, run in virtual time against stores that are right or wrong."""
 
 import json
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -73,7 +74,8 @@ def test_a_correct_store_gets_a_tick_for_each_rule(run, layout):
     judgement = run(NOTES, Store("honest", layout=layout))
 
     assert judgement.valid is True, findings(judgement)
-    assert dict(guarantees([results(judgement)]))["notes: is found"].endswith(" answers")
+    evidence = dict(guarantees([results(judgement)]))["notes: is found"]
+    assert re.fullmatch(r"\d+ calls of \w+, for \d+ acknowledged calls of add", evidence)
 
 
 @pytest.mark.parametrize("moved", ["", "\n\n"])

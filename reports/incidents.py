@@ -1,0 +1,82 @@
+"""Group the findings of a run by the event behind them, and word its accepted causes.
+
+One crash is found in the node's exit, in its log, and in its failure to come back. A page gives it
+one card. If its cause is accepted, the page and the console fold all of it into one line.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from harness.checkers.finding import Finding
+from harness.checkers.finding_order import FindingKind
+from harness.checkers.signature import error_and_place
+from harness.records.cause_groups import signature_of
+from reports.wording import counted
+
+
+class Incident(NamedTuple):
+    """One kind of finding, and the kinds that merely follow from it."""
+
+    cause: FindingKind
+    consequences: list[FindingKind]
+
+    @property
+    def is_accepted(self) -> bool:
+        """Whether it has no part in the verdict."""
+        return self.cause.first.is_accepted
+
+    @property
+    def kinds(self) -> list[FindingKind]:
+        """The cause, and then its consequences."""
+        return [self.cause, *self.consequences]
+
+
+def incidents(kinds: Sequence[FindingKind]) -> list[Incident]:
+    """Return each of `kinds` in exactly one incident. Two causes never share one."""
+    found = [Incident(kind, []) for kind in kinds if not kind.first.is_consequence]
+    # Only the failure of a node has consequences, see `harness.checkers.consequences`.
+    of_nodes = [one for one in found if one.cause.first.node and not one.cause.first.operations]
+    down = {one.node for kind in kinds for one in findings_of(kind) if one.stays_down}
+    for kind in kinds:
+        if not kind.first.is_consequence:
+            continue
+        if of_nodes:
+            nearest = max(of_nodes, key=lambda one: _nearness(one.cause, kind.first, down))
+            nearest.consequences.append(kind)
+        else:
+            found.append(Incident(kind, []))
+    return found
+
+
+def excused_checkers(found: Sequence[Incident]) -> set[str]:
+    """Return the checkers that have found nothing but accepted causes and their consequences."""
+    every = {kind.first.checker for one in found for kind in one.kinds}
+    counting = [one for one in found if not one.is_accepted]
+    return every - {kind.first.checker for one in counting for kind in one.kinds}
+
+
+def findings_of(kind: FindingKind) -> list[Finding]:
+    """Return all findings of one kind."""
+    return [kind.first, *kind.others]
+
+
+def _nearness(cause: FindingKind, consequence: Finding, down: set[str]) -> tuple[bool, bool, bool]:
+    """Return whether a cause has the same error, the same node, and a node that stayed `down`."""
+    nodes = {one.node for one in findings_of(cause)}
+    has_same_error = error_and_place(cause.first) == error_and_place(consequence)
+    return (
+        bool(consequence.message) and has_same_error,
+        consequence.node in nodes,
+        not down.isdisjoint(nodes),
+    )
+
+
+def accepted_phrase(groups: Sequence[Mapping[str, Any]]) -> str:
+    """Count the causes that the user has accepted, and those that needed no entry."""
+    listed = {signature_of(group) for group in groups if group["entries"]}
+    known = {signature_of(group) for group in groups} - listed
+    counts = (
+        (len(listed), "accepted cause", "accepted causes"),
+        (len(known), "known weakness of a dependency", "known weaknesses of dependencies"),
+    )
+    return " and ".join(counted(count, one, many) for count, one, many in counts if count)

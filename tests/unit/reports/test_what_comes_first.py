@@ -1,0 +1,192 @@
+"""The user's bug stands before accepted causes, and a pass says what it is worth."""
+
+from __future__ import annotations
+
+import io
+import re
+import sys
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from cluster.systems.etcd import Etcd
+from commands.campaign.systems import went_through
+from commands.cli.output import print_summary, print_worlds
+from commands.cli.progress import progress
+from commands.cli.terminal import guarded_streams
+from harness.checkers.signature import Cause
+from harness.checkers.stored_traits import as_stored
+from harness.records.cause_groups import group_of_one
+from harness.run_result import Summary
+from harness.scenario import Scenario
+from reports.findings import Context, Line, cards
+from reports.guarantees import guarantees
+from reports.page import ReportData, render
+from reports.story_chart import story_chart
+from reports.worlds_page import write_worlds_page
+from workloads.jobs import ExactlyOnce
+from workloads.promise.checker import PromiseChecker
+from workloads.promise.definition import define
+
+
+class Terminal(io.StringIO):
+    """Text that a program takes for a terminal."""
+
+    def isatty(self) -> bool:
+        return True
+
+
+def group(checker: str, rule: str) -> dict[str, Any]:
+    return msgspec.to_builtins(group_of_one(Cause(checker, rule), 1, ""))
+
+
+def billed_twice(*, is_known: bool, down: str = "broker") -> Summary:
+    """A job is doubled and two nodes crash. The broker also logs that, and one node stays down."""
+    broker = {"node": "broker", "invariant": "crash", "message": "bad AOF", "time_ns": 5}
+    evidence = {
+        "jobs": [{"what": "job 7 ran twice", "invariant": "twice", "time_ns": 9}],
+        "errors": [
+            {**broker, "what": "broker ended", "is_accepted": is_known},
+            {**broker, "what": "worker ended", "node": "worker", "message": "KeyError"},
+        ],
+        "log": [{**broker, "what": "broker logged", "is_consequence": True}],
+        "rejoin": [
+            {"what": "it stays down", "node": down, "is_consequence": True, "stays_down": True}
+        ],
+        "availability": [{"what": "nothing is served", "is_consequence": True}],
+    }
+    checkers = {name: {"valid": False, "evidence": found} for name, found in evidence.items()}
+    checkers["jobs"]["traits"] = {"promise": "data"}
+    accepted = [group("errors", "crash")] if is_known else []
+    return Summary.of({"valid": False, "checkers": checkers, "accepted": accepted})
+
+
+def cards_of(page: str) -> list[str]:
+    return re.findall(r'<article class="card".*?</article>', page, re.DOTALL)
+
+
+def test_one_crash_is_one_card_and_the_headline_is_not_repeated() -> None:
+    """The crash of another node has its own."""
+    page = render(ReportData(results=billed_twice(is_known=False)))
+    first, broker, worker = cards_of(page)
+
+    assert '<p class="headline">job 7 ran twice' in page
+    assert 'class="what"' not in first
+    assert "broker ended" in broker
+    assert "3 consequences" in broker
+    assert "consequence" not in worker
+
+
+@pytest.mark.parametrize("down", ["broker", "worker"])
+def test_a_known_weakness_is_folded_with_its_own_consequences_only(down: str) -> None:
+    """The outage belongs to the node that stayed down."""
+    page = render(ReportData(results=billed_twice(is_known=True, down=down)))
+    folded = page.partition('<details class="excused" id="accepted">')[2].partition("</details>")[0]
+    _, worker = cards_of(page)
+
+    assert "1 known weakness of a dependency" in folded
+    assert "broker logged" in folded
+    assert 'log</td><td><span class="word excused">' in page
+    assert 'errors</td><td><span class="word invalid">' in page
+    assert "nothing is served" in (folded if down == "broker" else worker)
+
+
+def test_a_known_weakness_is_one_grey_line_on_a_terminal(monkeypatch) -> None:
+    """Somebody who has accepted nothing does not read that word."""
+    monkeypatch.setattr(sys, "stdout", terminal := Terminal())
+    with guarded_streams():
+        print_summary(billed_twice(is_known=True))
+    printed = terminal.getvalue()
+
+    assert "\x1b[2m  excused:   1 known weakness of a dependency" in printed
+    assert re.findall("! (.*)", printed) == ["jobs: job 7 ran twice", "errors: worker ended"]
+    assert "accepted" not in printed
+
+
+@pytest.mark.parametrize(("rule", "ticks"), [("no-job-takes-effect-twice", 2), ("another", 0)])
+def test_an_accepted_cause_takes_only_the_tick_of_its_rule(rule: str, ticks: int) -> None:
+    """A cause that names no rule of the checker takes all its ticks."""
+    traits = as_stored(PromiseChecker(define(ExactlyOnce)).traits)
+    checkers = {"jobs": {"valid": True, "traits": traits}}
+
+    found = guarantees([{"valid": True, "checkers": checkers, "accepted": [group("jobs", rule)]}])
+
+    assert len(found) == ticks
+    assert not any("twice" in one.words for one in found)
+
+
+@pytest.mark.parametrize(("read_s", "is_in_view"), [(14, True), (60, False)])
+def test_a_long_wait_for_the_last_read_does_not_squeeze_a_story(
+    read_s: int, is_in_view: bool
+) -> None:
+    """The charts open on what happened before it."""
+    [card] = cards([{"what": "lost", "time_ns": read_s * 10**9}], Context(history=[], trace=[]))
+    signs = {10: "invoke", 11: "ok", 12: "stopped", read_s - 1: "invoke", read_s: "ok"}
+    lines = [
+        Line(at_us=at_s * 10**6, offset="", who="n1", sign=sign, text="", here=at_s == read_s)
+        for at_s, sign in signs.items()
+    ]
+
+    story = story_chart(msgspec.structs.replace(card, lines=lines))
+
+    assert 9e6 < story.left_us < 10e6 < 12e6 < story.right_us
+    assert (story.at_us < story.right_us) is is_in_view
+
+
+def test_the_page_of_a_thin_pass_says_so_first() -> None:
+    """Its table of faults calls the main nodes by the name of their system."""
+    thin, everyday = {"missing": ["pause"], "budget": "2m"}, {"system": {"kill": "tried"}}
+    search = {"valid": True, "thin": thin, "everyday": everyday}
+    page = render(ReportData(results={"valid": True, "system": "shop", "search": search}))
+
+    assert ">Valid but thin</h1>" in page
+    assert '<p class="headline">No pause yet (--budget 2m should do).' in page
+    assert '<td class="name">shop</td>' in page
+
+
+@pytest.mark.parametrize(("workload", "is_database"), [("set", True), ("jobs", False)])
+def test_only_a_database_is_told_of_other_workloads(workload: str, is_database: bool) -> None:
+    """Both are told which faults they lack."""
+    scenario = Scenario(workload=workload, system="etcd", nodes=3, nemesis=["kill"])
+    never = went_through.left_out(scenario, Etcd(), {"faults": {"disk-slow": 1}}, {workload})
+    words = " ".join(one.words for one in never)
+
+    assert ("workloads not run" in words) is is_database
+    assert "disk (I/O errors)" in words
+
+
+@pytest.mark.parametrize(
+    ("verdicts", "word"), [([True, True], "Valid"), ([True, False], "Invalid"), ([True], "Unknown")]
+)
+def test_the_page_of_two_worlds_has_the_sums_of_the_terminal(
+    verdicts: list[bool], word: str, tmp_path: Path, capsys
+) -> None:
+    """It is a pass only if both parts have passed."""
+    run = {"checkers": {"registry": {"valid": True}}, "facts": {"rollbacks_halted": 104}}
+    run |= {"run": str(tmp_path), "report": str(tmp_path / "report.html")}
+    parts, places = [Summary.of({**run, "valid": one}) for one in verdicts], ["seeds", "processes"]
+
+    path = write_worlds_page(parts, places)
+    print_worlds(parts, places, path)
+
+    page, printed = Path(path).read_text(), capsys.readouterr().out
+    assert f">{word}</h1>" in page
+    assert ("208 of 208" in page) is ("208 of 208" in printed) is (word == "Valid")
+    assert page.count('href="report.html"') == len(verdicts)
+    assert path in printed
+
+
+@pytest.mark.parametrize("columns", [50, 80])
+def test_a_narrow_terminal_keeps_the_numbers_of_the_progress(columns: int, monkeypatch) -> None:
+    """The words wrap instead."""
+    monkeypatch.setenv("COLUMNS", str(columns))
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setattr(sys, "stderr", terminal := Terminal())
+
+    with progress("registry on 5 simulated nodes", 100, quiet=False, unit="seed") as bar:
+        bar.at(42, "3 not valid, 17 s of 120 s")
+
+    assert re.search(r"42/100.*seeds.*0:00:\d\d", terminal.getvalue())
+    assert "…" not in terminal.getvalue()
