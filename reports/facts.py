@@ -5,11 +5,25 @@ with a column for each inner name, so a new fact needs no change here.
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
 from reports.wording import fact_amount, fact_name
+
+_OF_RAFT: Final = (
+    "halted_exits",
+    "halts",
+    "installs",
+    "joins_by_snapshot",
+    "leader_changes",
+    "leader_transfers",
+    "membership_changes",
+    "restores",
+    "snapshots",
+    "torn_tails_cut",
+)
+"""Every run counts these, but few programs beside the reference cluster report any."""
 
 
 class Single(msgspec.Struct, frozen=True, kw_only=True):
@@ -26,6 +40,11 @@ class Table(msgspec.Struct, frozen=True, kw_only=True):
     title: str
     heads: list[str]
     rows: list[list[str]]
+
+
+def idle_facts_of_raft(facts: Mapping[str, Any]) -> list[str]:
+    """Return the names of the facts that the page of a system leaves out."""
+    return [name for name in _OF_RAFT if not facts.get(name)]
 
 
 def single_facts(facts: Mapping[str, Any], without: Iterable[str] = ()) -> list[Single]:

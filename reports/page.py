@@ -32,7 +32,7 @@ from reports.accounts import group_phrase, runs_phrase, states_among
 from reports.catalogue import halts_on_purpose
 from reports.clocks import clock_series
 from reports.columns import columns, rows
-from reports.facts import single_facts, tables
+from reports.facts import idle_facts_of_raft, single_facts, tables
 from reports.fault_spans import KINDS, collect_fault_spans
 from reports.findings import Card, Context, cards
 from reports.guarantees import FAULT_NAMES, faults_phrase, guarantees, of_all_seeds
@@ -129,6 +129,7 @@ def render(data: ReportData) -> str:
     found = cards([with_time_of_line(one, places) for one in evidence], data.context)
     planned = halts_on_purpose(results, data.trace)
     needed = stimuli(results)
+    idle = idle_facts_of_raft(results.facts) if results.system else []
     violations = found if results.valid is False else []
     stories = [story for card in violations if (story := story_chart(card))]
     return render_template(
@@ -167,9 +168,9 @@ def render(data: ReportData) -> str:
         cards_total=len(evidence),
         kinds_total=len(shown),
         stimuli=needed,
-        facts=single_facts(results.facts, without=(stimulus.fact for stimulus in needed)),
+        facts=single_facts(results.facts, without=[*idle, *(one.fact for one in needed)]),
         tables=tables(results.facts),
-        checkers=_checkers(checkers, excused_checkers(every)),
+        checkers=_checkers(checkers, excused_checkers(every), idle),
         events=f"{len(data.trace):,}",
         script="\n".join(_asset(name) for name in SCRIPTS),
         data=_embedded(_charts(data, nodes, end_ns, violations, planned) | {"stories": stories}),
@@ -308,7 +309,7 @@ def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]
 
 
 def _checkers(
-    checkers: Mapping[str, CheckerResult], excused: set[str]
+    checkers: Mapping[str, CheckerResult], excused: set[str], idle: Sequence[str]
 ) -> list[tuple[str, str, int, str]]:
     """Return name, verdict, number of findings and facts of each checker, failed ones first."""
     table = [
@@ -316,7 +317,7 @@ def _checkers(
             name,
             "excused" if name in excused else verdict_word(checker.valid),
             len(checker.evidence),
-            ", ".join(f"{fact.name} {fact.value}" for fact in single_facts(checker.facts)),
+            ", ".join(f"{fact.name} {fact.value}" for fact in single_facts(checker.facts, idle)),
         )
         for name, checker in checkers.items()
     ]

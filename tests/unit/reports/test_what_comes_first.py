@@ -131,8 +131,21 @@ def test_a_long_wait_for_the_last_read_does_not_squeeze_a_story(
 
     story = story_chart(msgspec.structs.replace(card, lines=lines))
 
-    assert 9e6 < story.left_us < 10e6 < 12e6 < story.right_us
+    assert 9e6 < story.left_us < 10e6
+    assert story.right_us > 12e6
     assert (story.at_us < story.right_us) is is_in_view
+
+
+def test_the_page_of_a_system_has_no_idle_counters_of_raft() -> None:
+    """A system that has a leader keeps that count."""
+    facts = {"kills": 0, "joins_by_snapshot": 0, "leader_changes": 2}
+    checkers = {"crashes": {"valid": True, "facts": facts}}
+    results = {"valid": True, "facts": facts, "checkers": checkers}
+    page = render(ReportData(results={**results, "system": "shop"}))
+
+    assert "kills 0, leader changes 2" in page
+    assert "joins by snapshot" not in page
+    assert "joins by snapshot" in render(ReportData(results=results))
 
 
 def test_the_page_of_a_thin_pass_says_so_first() -> None:

@@ -75,7 +75,7 @@ def test_a_correct_store_gets_a_tick_for_each_rule(run, layout):
 
     assert judgement.valid is True, findings(judgement)
     evidence = dict(guarantees([results(judgement)]))["notes: is found"]
-    assert re.fullmatch(r"\d+ calls of \w+, for \d+ acknowledged calls of add", evidence)
+    assert re.fullmatch(r"\d+ calls of read, for \d+ acknowledged calls of write", evidence)
 
 
 @pytest.mark.parametrize("moved", ["", "\n\n"])
