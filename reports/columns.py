@@ -99,6 +99,7 @@ def columns(all_rows: Sequence[Row]) -> dict[str, Any]:
     data: dict[str, Any] = {
         "count": len(shown),
         "total": len(all_rows),
+        "of_clients": sum(row.process != NEMESIS for row in all_rows),
         "types": TYPES,
         "fs": fs,
         "nodes": nodes,

@@ -14,7 +14,13 @@ from msgspec.structs import replace
 from cluster.trace import Applied, Event, Fault, Started, Stopped, WorkLost
 from harness.checkers.finding_order import FindingKind, alike, summary
 from harness.checkers.invariant_names import name_of, named_finding
-from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS, steps_of_loss
+from harness.checkers.run.circumstances import (
+    CIRCUMSTANCES,
+    UNSYNCED,
+    ZEROS,
+    steps_of_loss,
+    where_it_showed,
+)
 from harness.history.operation import NEMESIS
 from reports.element.crashes import Stack, crash_stacks
 from reports.element.in_history import answer_phrase
@@ -40,7 +46,6 @@ from reports.finding_operations import (
 from reports.operation_context import (
     answer_to,
     applied_together,
-    crash_sentence,
     crashes_between,
     unsynced_sentence,
 )
@@ -174,6 +179,7 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     """From invocation to completion, for each operation in `lines`."""
     sentences: list[str] = []
     crashes: str = ""
+    """See `where_it_showed`."""
     rows: list[DifferingRow] = []
     rows_differing: int = 0
     pictures: list[str] = []
@@ -243,7 +249,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         number=number,
         what=what,
         sentences=[*sentences, unsynced] if unsynced else sentences,
-        crashes=found.get(CIRCUMSTANCES) or crash_sentence(crashes),
+        crashes=where_it_showed(found),
         checker=str(found.get("checker", "")),
         invariant=name_of(str(found.get("invariant", ""))),
         node=str(found.get("node", "")),

@@ -13,6 +13,7 @@ from harness.run_result import RunResult
 from harness.store import RunFolder
 from reports.node_log import NodeLog
 from reports.page import ReportData
+from reports.short_stories import short_stories
 
 
 def read_run(folder: RunFolder) -> ReportData:
@@ -26,6 +27,7 @@ def read_run(folder: RunFolder) -> ReportData:
         logs=_logs(folder),
         activity=_activity(folder),
         explanation=read_explanation(folder.path),
+        short_stories=[*short_stories(folder)],
     )
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import HarnessError
+from harness.records.explanation import read_explanation
 from harness.records.night_progress import RunLine
 from harness.run_result import RunResult
 from harness.store import RunFolder
@@ -51,7 +52,7 @@ def _read(run: RunLine, *, shrunk: bool) -> RunDetails:
     kinds = shown_kinds(results) if run.valid is False else []
     key = key_steps(kinds[0].first, read_run(folder)) if kinds else None
     return RunDetails(
-        finding=headline(results, [key.card], 1, [])
+        finding=headline(results, [key.card], 1, [], read_explanation(folder.path).needed_faults)
         if key
         else run.words.removeprefix("stimuli: "),
         command=reproduce_command(results),

@@ -41,20 +41,6 @@ def crashes_between(since_ns: int, until_ns: int, trace: Sequence[Event]) -> Seq
     ][:_CRASHES_MAX]
 
 
-def crash_sentence(crashes: Sequence[Event]) -> str:
-    """Return which nodes lost their power, or else which were killed; ``""`` if none."""
-    for cause, one, many in (
-        ("power", "lost its power", "lost their power"),
-        ("kill", "was killed", "were killed"),
-    ):
-        nodes = dict.fromkeys(
-            event.node for event in crashes if isinstance(event, Stopped) and event.cause == cause
-        )
-        if nodes:
-            return f"in between, {', '.join(nodes)} {one if len(nodes) == 1 else many}"
-    return ""
-
-
 def unsynced_sentence(files: Sequence[str], *, mounted: bool) -> str:
     """Return which files lost something with the power; ``""`` if none did. Only a `mounted` disk
     misses syncfs.

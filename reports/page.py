@@ -43,6 +43,7 @@ from reports.rates import rate_series
 from reports.replica_lanes import PlannedHalt, lanes
 from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
 from reports.services import limit_phrases, service_name, services_phrase
+from reports.short_stories import ShortStory
 from reports.story_chart import story_chart
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.verdicts import (
@@ -94,6 +95,7 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
     logs: Sequence[NodeLog] = ()
     activity: Activity | None = None
     explanation: Explanation = Explanation()
+    short_stories: Sequence[ShortStory] = ()
 
     def __post_init__(self) -> None:
         """Accept `results` as a plain dict too."""
@@ -136,7 +138,8 @@ def render(data: ReportData) -> str:
         "report.html",
         verdict=verdict_word(results.valid),
         title=results.workload or results.name or "run",
-        headline=headline(results, found, len(evidence), needed),
+        headline=headline(results, found, len(evidence), needed, data.explanation.needed_faults),
+        short_stories=data.short_stories,
         scope=_scope(results),
         is_thin=results.valid is True and bool(results.search and results.search.thin),
         service_name=partial(service_name, results),

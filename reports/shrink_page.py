@@ -29,7 +29,7 @@ from reports.fault_spans import is_fault
 from reports.key_steps import KeySteps, key_steps
 from reports.loading import read_run
 from reports.page import ReportData, render_template
-from reports.verdicts import portable_command
+from reports.verdicts import failure_headline, portable_command
 from reports.wording import compact, event_phrase, time_phrase
 
 EVENTS_MAX: Final = 150
@@ -66,10 +66,12 @@ def render_shrink_page(data: ReportData, shrunk: Shrunk) -> str:
     """Return the HTML page of the shrunk run `data`."""
     lines = run_events(data.history, data.trace)
     sibling, key = shrunk.sibling, _key_steps(data, shrunk)
+    needed_faults = data.explanation.needed_faults
     return render_template(
         "shrink.html",
         shrunk=shrunk,
         key=key,
+        headline=failure_headline(key.card, needed_faults) if key else shrunk.cause.words,
         until=sum(key is None or line.at_us <= key.card.at_us for line in lines),
         lines=lines[:EVENTS_MAX],
         missing=max(0, len(lines) - EVENTS_MAX),

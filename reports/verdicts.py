@@ -19,6 +19,7 @@ from reports.findings import Card
 from reports.incidents import accepted_phrase
 from reports.wording import counted, fact_name
 
+_FAULTS_NAMED: Final = 3
 _STORED_RUN: Final = re.compile(r"(/|/.*/)([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)")
 """The absolute path of a run, or of a file in it: its folder is named after the start time."""
 
@@ -33,7 +34,11 @@ def stimuli(results: Mapping[str, Any]) -> list[Stimulus]:
 
 
 def headline(
-    results: Mapping[str, Any], found: Sequence[Card], total: int, needed: Sequence[Stimulus]
+    results: Mapping[str, Any],
+    found: Sequence[Card],
+    total: int,
+    needed: Sequence[Stimulus],
+    needed_faults: Sequence[str] = (),
 ) -> str:
     """Return the sentence below the verdict, which says why it was reached."""
     missing = [fact_name(stimulus.fact) for stimulus in needed if not stimulus.met]
@@ -53,8 +58,7 @@ def headline(
         failed = [name for name, checker in checkers.items() if checker.valid is False]
         if not total:
             return f"Violation reported by {', '.join(failed) or 'a checker'}, without evidence."
-        crashes = f"; {found[0].crashes}" if found[0].crashes else ""
-        return f"{found[0].what.rstrip('.: ')}{crashes}."
+        return failure_headline(found[0], needed_faults)
     if results.is_masked:
         cause = accepted_phrase(results.accepted) or "an accepted cause"
         return f"Inconclusive: {cause} kept the run from reading its data back."
@@ -62,6 +66,18 @@ def headline(
         return f"Inconclusive: too little happened for a pass (too few {', '.join(missing)})."
     reason = found[0].what.rstrip(".") if found else "a checker could not decide"
     return f"Inconclusive: {reason}."
+
+
+def failure_headline(card: Card, needed_faults: Sequence[str]) -> str:
+    """Return a finding, with the faults that shrinking has shown it to need, and no others."""
+    where = f"; {card.crashes}" if card.crashes else ""
+    finding = f"{card.what.rstrip('.: ')}{where}."
+    if not needed_faults:
+        return finding
+    named = [*needed_faults[:_FAULTS_NAMED]]
+    if more := len(needed_faults) - len(named):
+        named.append(counted(more, "more fault"))
+    return f"{finding} The failure needs {', and '.join(named)}."
 
 
 def planted_bug(bug: str, compat: str) -> str:

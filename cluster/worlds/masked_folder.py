@@ -38,6 +38,11 @@ class RunSecrets:
         self._folder, self._is_guarded = folder, is_guarded
         self._guard: subprocess.Popen[bytes] | None = None
 
+    @property
+    def known(self) -> Secrets:
+        """All secrets so far."""
+        return self._known
+
     def add(self, secrets: Secrets) -> Mask | None:
         """Mask these too. Return the mask of all secrets, if one of these is new."""
         pairs = zip(self._known, secrets, strict=True)

@@ -23,7 +23,7 @@ from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import alike, is_cause
 from harness.checkers.finding_order import summary as summary_of
-from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS
+from harness.checkers.run.circumstances import UNSYNCED, ZEROS, where_it_showed
 from harness.checkers.run.crash_facts import in_vain
 from harness.checkers.run.rejoin import REPAIRS
 from harness.checkers.run.shared_data import DISTURBED
@@ -42,6 +42,7 @@ from reports.accounts import (
     lack_phrase,
     runs_phrase,
 )
+from reports.crash_lines import crash_lines
 from reports.guarantees import faults_phrase, guarantee_table, guarantees
 from reports.incidents import accepted_phrase, incidents
 from reports.services import limit_phrases, service_name, services_phrase
@@ -124,6 +125,8 @@ def print_summary(
     if len(summary.causes) > (summary.valid is False):
         lines += cause_lines(summary.causes, summary.run)
     lines += _wrapped("  error:     ", summary.error)
+    if card:
+        lines += _crash_of_story(card, summary)
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
     if summary.valid is False and shlex.split(summary.command)[1:2] == ["replay"]:
@@ -320,7 +323,7 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
     for kind in kinds[:shown]:
         checker = kind.first["checker"]
         text = ("" if checker == STIMULI else f"{checker}: ") + summary_of(kind.first)
-        text += f"; {kind.first[CIRCUMSTANCES]}" if CIRCUMSTANCES in kind.first else ""
+        text += f"; {where}" if (where := where_it_showed(kind.first)) else ""
         if kind.others:
             cap = f"; {CAPPED}" if is_capped(results, checker) else ""
             text += f" (and {len(kind.others):,} more like it{cap})"
@@ -379,6 +382,13 @@ def _first_card(summary: Summary) -> Card | None:
         return None
     firsts = [kind.first for kind in shown_kinds(summary) if _matters(kind.first, summary)]
     return next(iter(cards(firsts[:1], data.context)), None)
+
+
+def _crash_of_story(card: Card, summary: Summary) -> list[str]:
+    """Return the place of one crash of the story. Those of other nodes would lead away from it."""
+    crashes = [line for line in card.lines if line.stack]
+    nearest = [line for line in card.lines if line.is_nearest_fault] or crashes[-1:]
+    return crash_lines(open_run(Path(summary.run)), [line.at_us for line in nearest])
 
 
 def _story_lines(card: Card) -> list[str]:

@@ -55,7 +55,8 @@ from harness.errors import UserMistake
     "--debug",
     "debugged",
     metavar="NODE",
-    help="With --until: leave this node stopped for gdb or py-spy, until Enter or Ctrl-C.",
+    help="Leave this node stopped for gdb or py-spy: at --until, or else at the call of its last "
+    "crash at a message or a step of the disk.",
 )
 @cause_option
 @copy_option

@@ -14,6 +14,7 @@ import click
 from commands.campaign.extras import require_encryption
 from commands.campaign.project.copies import ProgramCopy, choose_copy, listed
 from commands.campaign.repeating.interface import Conclusion, Job
+from commands.campaign.run.places import ignore
 from commands.campaign.subjects.known_names import known_in
 from commands.cli.debugger_wait import wait_for_user
 from commands.cli.exit_codes import Exit
@@ -45,6 +46,7 @@ def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> Job:
         copy=copy,
         progress=partial(progress, quiet=quiet, unit="run"),
         prepare=partial(prepare_worlds, reach=reach),
+        say=ignore if quiet else print_notice,
         reach=reach,
         cause=values.get("cause") or "",
     )

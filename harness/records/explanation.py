@@ -7,6 +7,8 @@ from typing import Final
 
 import msgspec
 
+from harness.store import write_atomically
+
 EXPLANATION_FILE: Final = "explanation.json"
 
 
@@ -33,11 +35,22 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
     """The content of `EXPLANATION_FILE` in the folder of a run."""
 
     stacks: tuple[CrashStack, ...] = ()
+    """Each has the node and the time of a `Stopped` in the trace."""
+    needed_faults: tuple[str, ...] = ()
+    """In words, the faults without which shrinking has not seen the main cause of this run."""
 
 
 def read_explanation(run: Path) -> Explanation:
     """Return the explanation of a run, which is empty if no later run has added one."""
     try:
         return msgspec.json.decode((run / EXPLANATION_FILE).read_bytes(), type=Explanation)
-    except FileNotFoundError:
+    except (OSError, msgspec.DecodeError):  # a report can do without it
         return Explanation()
+
+
+def add_to_explanation(run: Path, **fields: object) -> None:
+    """Replace these fields in the explanation of a run. An empty one needs no file."""
+    before = read_explanation(run)
+    after = msgspec.structs.replace(before, **fields)
+    if after != before:
+        write_atomically(run / EXPLANATION_FILE, msgspec.json.encode(after))

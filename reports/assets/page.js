@@ -50,7 +50,7 @@ function addOverlay(stage, id) {
 }
 
 function countWords(counts) {
-  const words = [`${counts.operations.toLocaleString("en")} operations`];
+  const words = [`${counts.ofClients.toLocaleString("en")} operations`];
   if (counts.operations < counts.total) words[0] = `showing ${counts.operations.toLocaleString("en")} of ${counts.total.toLocaleString("en")} operations`;
   if (counts.threads < counts.threadsTotal) words.push(`showing ${counts.threads} of ${counts.threadsTotal} client rows`);
   const count = (number, word) => words.push(`${number} ${word}${number === 1 ? "" : "s"}`);
@@ -66,7 +66,7 @@ async function main() {
   const view = new View(raw.end_us);
   if (raw.stories.length) view.showStory(raw.stories[0]);
   const counts = {
-    operations: operations.count, total: operations.total, threads: 0, threadsTotal: 0, boxes: 0,
+    operations: operations.count, total: operations.total, ofClients: raw.operations.of_clients, threads: 0, threadsTotal: 0, boxes: 0,
     bands: raw.bands.length, clocks: raw.clocks.length, lanes: raw.lanes.length, isRaft: raw.lanes.some((lane) => lane.applied.length), findings: raw.findings.length,
     marks: raw.lanes.reduce((sum, lane) => sum + lane.marks.length, 0),
   };

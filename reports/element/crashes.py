@@ -39,7 +39,8 @@ def _shown(stack: CrashStack) -> Stack:
     more = len(stack.frames) - len(own) - len(others)
     if not stack.frames:
         return Stack([], [], f"no stack: {stack.why_missing}")
-    return Stack(own, others, f"and {more:,} more in explanation.json" if more else "")
+    remarks = [f"and {more:,} more in explanation.json" if more else "", stack.why_missing]
+    return Stack(own, others, "; ".join(filter(None, remarks)))
 
 
 def _frame_text(frame: Frame) -> str:

@@ -5,8 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shlex
-import shutil
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -14,8 +12,8 @@ import msgspec
 
 from cluster.ledger import legible
 from cluster.worlds.hosts.simulator.fixed_world import RUN
+from commands.campaign.systems.python_stacks import find_py_spy, runs_python
 
-_PYTHON = re.compile(r"/(lib)?python\d[\d.]*[a-z]?(\.so[\d.]*)?$", re.MULTILINE)
 _SHELLS = ("sh", "ash", "bash", "dash", "zsh", "busybox")
 _PROCESSES_SHOWN, _TITLE_LENGTH = 20, 72
 
@@ -64,16 +62,11 @@ def _describe(pid: int) -> StoppedProcess:
     # By itself gdb reads files in the node's mount namespace, which only root may enter.
     own_code = re.search(rf"^\S+ ..x. .* {re.escape(RUN)}/", mapped, re.MULTILINE)
     root = f"{folder}/root" if own_code else "/"
+    py_spy = shlex.quote(find_py_spy() or "py-spy")
     return StoppedProcess(
         pid=pid,
         title=legible(" ".join(short)),
         threads=len([*(folder / "task").iterdir()]),
         gdb=f"gdb -p {pid} -iex 'set sysroot {root}'",
-        py_spy=f"{_py_spy()} dump --pid {pid}" if _PYTHON.search(mapped) else "",
+        py_spy=f"{py_spy} dump --pid {pid}" if runs_python(pid) else "",
     )
-
-
-def _py_spy() -> str:
-    """Return how py-spy is called; the environment of a checkout has one that is not in PATH."""
-    beside = Path(sys.executable).with_name("py-spy")
-    return shlex.quote(str(beside)) if beside.exists() and not shutil.which("py-spy") else "py-spy"

@@ -15,7 +15,7 @@ from commands.campaign.project.libraries import LIBRARY, PROGRAM, SYSTEM_FILE
 from commands.campaign.project.moves import moves_since
 from commands.campaign.repeating.interface import Conclusion, Job
 from commands.campaign.run.evidence import keeping_evidence
-from commands.campaign.run.outcome import Finished
+from commands.campaign.run.outcome import Finished, store_stacks
 from commands.campaign.run.replay import chosen_cause, replay
 from commands.campaign.run.storing import store_finished
 from commands.campaign.shrink.further_seeds import Outcomes, further_seeds, outcome_of
@@ -34,10 +34,12 @@ from commands.campaign.systems.repeats import (
 )
 from commands.campaign.systems.simulation import first_difference, simulate_system
 from harness.errors import UserMistake
+from harness.records.explanation import read_explanation
 from harness.records.failure_cause import Cause
 from harness.records.shrunk import shrunk_run
 from harness.scenario import Scenario, load_scenario
 from harness.store import RunFolder
+from reports.crash_lines import crash_lines
 
 RUNS_AFTER_A_CHANGE: Final = 30
 """A bug that shows in one run of seven passes so many once in a hundred times."""
@@ -68,7 +70,9 @@ class _Replay:
         in_progress.path.mkdir()
         try:
             with keeping_evidence(in_progress):
-                self.last = simulate_system(scenario, folder=in_progress, **more)
+                self.last = simulate_system(
+                    scenario, folder=in_progress, with_stacks=self.before.valid is False, **more
+                )
             shutil.rmtree(self.folder.path, ignore_errors=True)
             in_progress.path.rename(self.folder.path)
         finally:
@@ -76,6 +80,21 @@ class _Replay:
                 shutil.rmtree(in_progress.path, ignore_errors=True)
         store_finished(self.last, self.folder)
         return self.last
+
+    def add_stacks_to_run(self) -> bool:
+        """Give the stored run the stacks of an identical replay; return whether it has got any.
+
+        An edit may move lines and yet leave the run as it was.
+        """
+        if not self.last.stacks or self.job.copy.changed or self.base != self.job.run.path:
+            return False
+        before = read_explanation(self.base).stacks
+        if sum(bool(one.frames) for one in self.last.stacks) < sum(
+            bool(one.frames) for one in before
+        ):
+            return False  # this machine lacks a tool
+        store_stacks(self.last, self.job.run)
+        return True
 
     def _simulate(self, _stored: Scenario, **more: Any) -> Finished:
         finished = self.store(self.scenario, moves=moves_since(self.job.run, self.job.copy), **more)
@@ -120,9 +139,15 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
     if outcomes is not None:
         end = "confirmed" if outcomes["alike"] else "unconfirmed"
         conclusion = msgspec.structs.replace(conclusion, end=end)
-    return msgspec.structs.replace(
-        conclusion, places=place_lines(folder), write_pages=lambda: write_report(folder)
-    )
+    explains_the_run = again["identical"] and replaying.add_stacks_to_run()
+
+    def write_pages() -> None:
+        write_report(folder)
+        if explains_the_run:
+            write_report(job.run)
+
+    places = [*crash_lines(folder), *place_lines(folder)]
+    return msgspec.structs.replace(conclusion, places=places, write_pages=write_pages)
 
 
 def _program_has_changed(job: Job, again: dict[str, Any]) -> bool:

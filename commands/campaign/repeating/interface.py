@@ -10,12 +10,14 @@ import msgspec
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.project.copies import ProgramCopy
+from commands.campaign.run.places import ignore
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.campaign.shrink.wording import describe_shrunk
 from harness.errors import UserMistake
 from harness.run_result import RunResult
 from harness.scenario import Known, Scenario
 from harness.store import RunFolder, open_run
+from reports.crash_lines import crash_lines
 
 
 class _Progress(Protocol):
@@ -31,6 +33,8 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     """Shows the progress of an activity with so many steps (0: unknown)."""
     prepare: Callable[[Scenario], None]
     """Makes the world of a scenario ready."""
+    say: Callable[[str], None] = ignore
+    """Prints a line that is no result."""
     reach: SshAccess | None = None
     copy: ProgramCopy = ProgramCopy()
     """The copy of the user's program that runs."""
@@ -91,6 +95,7 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
             if summary["passing"]:
                 write_report(open_run(shrunk.passing))
             write_shrink_page(shrunk)
+            write_report(open_run(shrunk.run.path.parent))  # it points to the shrunk run now
 
         identical = summary["identical"] == summary["replays"]
         return cls(
@@ -100,6 +105,7 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
             if summary["interrupted"]
             else ("confirmed" if identical else "not deterministic"),
             write_pages=write_pages,
+            places=crash_lines(shrunk.run),
         )
 
 

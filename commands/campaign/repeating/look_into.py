@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Sequence
 from typing import Any
 
 import msgspec
@@ -14,14 +15,22 @@ from commands.campaign.repeating.exact_repeats import stored_scenario
 from commands.campaign.repeating.interface import Conclusion, Job, Look
 from commands.campaign.systems.simulation import run_simulator
 from harness.errors import RunFailed, UserMistake, allowed_names
+from harness.records.armed_crashes import ArmedCrash, armed_crashes
 from harness.store import RunFolder
+from reports.crash_lines import until_option
 
 _BEFORE_END_NS = 4000
 """A replay stops only at a system call; the last before a node ends is within this time."""
+_AFTER_CRASH_NS = 1000
+"""The time of a crash is rounded up to microseconds."""
 
 
 def look_into(job: Job, look: Look) -> Conclusion:
     """Replay the run as far as `look` says, and keep its files as they are then."""
+    crashes = [one for one in armed_crashes(job.run.read_trace()) if one.end.node == look.debugged]
+    crash = _crash_at(look.until_s, crashes)
+    if crash is not None:
+        look = msgspec.structs.replace(look, until_s=crash.end.at_ns / 1e9)
     _check(job.run, look)
     scenario, until_s = stored_scenario(job, job.run), look.until_s
     folder = job.run.path / ("replayed" if until_s is None else f"until-{until_s:g}s")
@@ -38,6 +47,7 @@ def look_into(job: Job, look: Look) -> Conclusion:
             calls_of=look.calls_of or "",
             until_ns=None if until_s is None else round(until_s * 1e9),
             debugged=look.debugged or "",
+            armed_since_ns=crash.since_ns if crash else None,
         )
     if not ending.load_ns and until_s != 0 and not ending.obstacle:
         raise RunFailed(f"the nodes did not start this time; their logs are in {folder / 'nodes'}")
@@ -57,10 +67,13 @@ def look_into(job: Job, look: Look) -> Conclusion:
     }
     if look.debugged is not None:
         if not ending.stopped:
-            raise UserMistake(f"--debug: {_why_not_stopped(look.debugged, ending)}")
+            raise UserMistake(
+                f"--debug: {_why_not_stopped(look.debugged, ending, [] if crash else crashes)}"
+            )
         processes = stopped_processes(ending.stopped)
         summary["processes"] = msgspec.to_builtins(processes)
-        lines += [f"{look.debugged} is stopped. Look at it from another terminal:"]
+        where = f" {crash.end.message}" if crash else ""
+        lines += [f"{look.debugged} is stopped{where}. Look at it from another terminal:"]
         lines += debugger_lines(processes)
     return Conclusion(
         summary=summary,
@@ -68,6 +81,14 @@ def look_into(job: Job, look: Look) -> Conclusion:
         end="confirmed" if same else "unconfirmed",
         release=ending.release,
     )
+
+
+def _crash_at(until_s: float | None, crashes: Sequence[ArmedCrash]) -> ArmedCrash | None:
+    """Return the crash that has just happened at this time; without a time, the last one."""
+    for crash in reversed(crashes):
+        if until_s is None or 0 <= round(until_s * 1e9) - crash.end.at_ns <= _AFTER_CRASH_NS:
+            return crash
+    return None
 
 
 def _check(run: RunFolder, look: Look) -> None:
@@ -85,7 +106,7 @@ def _check(run: RunFolder, look: Look) -> None:
         raise UserMistake(f"--until: the run has ended after {duration}")
 
 
-def _why_not_stopped(node: str, ending: Ending) -> str:
+def _why_not_stopped(node: str, ending: Ending, crashes: Sequence[ArmedCrash]) -> str:
     now = f"{ending.load_ns / 1e9:.3f} s"
     if ending.obstacle:
         return f"the replay has ended at {now}, because {ending.obstacle}; give an earlier --until"
@@ -93,5 +114,9 @@ def _why_not_stopped(node: str, ending: Ending) -> str:
         return f"the replay has ended at {now}; give an earlier --until"
     if ending.down_since_ns is None:
         return f"{node} has not been started at {now}; give a later --until"
+    for end, since_ns in crashes:
+        if since_ns < ending.down_since_ns <= end.at_ns:
+            until = until_option(end.at_ns)
+            return f"{node} is down at {now}; to see it {end.message}, give {until}"
     before_s = max(0, ending.down_since_ns - _BEFORE_END_NS) / 1e9
     return f"{node} is down at {now}; to see it just before it ended, give --until {before_s:.6f}s"

@@ -25,6 +25,7 @@ from commands.campaign.systems.repeats import (
 )
 from harness.scenario import Scenario, load_scenario
 from harness.store import RunFolder, open_run
+from reports.wording import counted
 
 SHRINK_BUDGET_S: Final = 300.0
 
@@ -38,6 +39,11 @@ class SystemRepeating(Repeating):
 
             return replay_exactly(job, times)
         failure = _prepared_failure(job)
+        how_often = counted(times, "time") if times else f"up to {TIMES} times"
+        job.say(
+            f"repeating the run {how_often} in real time, "
+            f"each with {failure.scenario.time_limit_s:g} s of load; Ctrl-C ends it early"
+        )
         with job.progress("repeating the run", times or TIMES) as bar:
             summary = repeat_failure(
                 failure,
@@ -45,6 +51,8 @@ class SystemRepeating(Repeating):
                 progress=lambda runs, failed: bar.at(runs, f"{failed} failed again"),
             )
         conclusion = _concluded(summary, describe_repeats(summary), confirmed=summary["again"])
+        if summary["interrupted"]:
+            conclusion = msgspec.structs.replace(conclusion, end="interrupted")
         kept = open_run(Path(summary["run"]))
         return msgspec.structs.replace(conclusion, results=kept.read_results())
 
@@ -69,7 +77,7 @@ class SystemRepeating(Repeating):
         with job.progress("shrinking", 0) as bar:
             budget_s = budget_s or SHRINK_BUDGET_S
             summary = shrink_system(failure, job.known, budget_s=budget_s, progress=bar.at)
-        return _concluded(summary, describe_shrunk(summary), confirmed=summary["proved"])
+        return _concluded(summary, describe_shrunk(summary), job.run, confirmed=summary["proved"])
 
 
 def _is_simulated(job: Job) -> bool:
@@ -88,15 +96,21 @@ def _prepared_failure(job: Job) -> Failure:
     return failure
 
 
-def _concluded(summary: dict[str, Any], text: str, *, confirmed: bool) -> Conclusion:
+def _concluded(
+    summary: dict[str, Any], text: str, *changed: RunFolder, confirmed: bool
+) -> Conclusion:
     """Return the conclusion of repeats; their `summary` names the scenario of the one that was
-    kept.
+    kept. The `changed` runs get a new report too.
     """
     from reports.loading import write_report
+
+    def write_pages() -> None:
+        for run in (open_run(Path(summary["scenario"]).parent), *changed):
+            write_report(run)
 
     return Conclusion(
         summary=summary,
         text=text,
         end="confirmed" if confirmed else "unconfirmed",
-        write_pages=lambda: write_report(open_run(Path(summary["scenario"]).parent)),
+        write_pages=write_pages,
     )

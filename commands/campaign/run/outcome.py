@@ -24,14 +24,16 @@ from harness.code_version import environment
 from harness.history.journal import Journal
 from harness.history.operation import Operation
 from harness.history.stores import StoreThreads, history_of_store
+from harness.records.armed_crashes import stacks_of_crashes
 from harness.records.cause_groups import groups_of_run
+from harness.records.explanation import CrashStack, add_to_explanation
 from harness.run_result import RunResult
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
 from harness.verdict import judge, results
 from harness.version import FORMAT
 
-__all__ = ["Finished", "environment", "final_state", "judge_run", "store_run"]
+__all__ = ["Finished", "environment", "final_state", "judge_run", "store_run", "store_stacks"]
 
 
 class Finished(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,6 +52,8 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     """The processor time of the other processes of a simulation, by what it was used for."""
     used: Used = Used()
     stores: tuple[StoreThreads, ...] = ()
+    stacks: Sequence[CrashStack] | None = None
+    """Those at its armed crashes, if they were taken."""
 
     def __post_init__(self) -> None:
         """Accept `results` as a plain dict too."""
@@ -148,6 +152,7 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
 
     The disks of real nodes are removed if the run passed, unless its scenario keeps them.
     """
+    store_stacks(finished, folder)
     folder.write_scenario(dump_scenario(finished.scenario))
     copies = finished.scenario.keep_program
     keep_files(folder, copies=copies)
@@ -180,3 +185,10 @@ def fact_total(value: Any) -> int:
     if isinstance(value, dict):
         return sum(fact_total(entry) for entry in value.values())
     return int(value) if isinstance(value, int) else 0
+
+
+def store_stacks(finished: Finished, folder: RunFolder) -> None:
+    """Store where a failed system stood at its crashes; `folder` has this run or an equal one."""
+    if finished.results.system and finished.results.valid is False:
+        stacks = stacks_of_crashes(finished.results, finished.trace, finished.stacks)
+        add_to_explanation(folder.path, stacks=stacks)

@@ -13,8 +13,9 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 from commands.campaign.project.systems import is_python_file
@@ -47,6 +48,7 @@ from commands.campaign.search.run_record import (
 from commands.campaign.search.runner import Order, Runner
 from commands.campaign.search.steering import LAG
 from commands.campaign.subjects.catalogue import subject_of
+from harness.records.explanation import add_to_explanation
 from harness.scenario import NO_NEMESIS
 
 SLOW_SEED_S: Final = 10.0
@@ -285,7 +287,9 @@ class SearchLoop:
             self._unconfirmed.append(failure)
         else:
             self.confirmations[failure.attempt.number] = outcome.error is None
-            outcome.result()
+            if (stacks := outcome.result()) and failure.record.run:
+                with suppress(FileNotFoundError):  # an earlier seed has taken its place
+                    add_to_explanation(Path(failure.record.run), stacks=stacks)
 
     def _examine_failures(self) -> None:
         """Confirm the failures, and find the losses that the one to be shown needs."""

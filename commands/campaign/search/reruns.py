@@ -16,10 +16,12 @@ from msgspec.structs import replace
 
 from commands.campaign.run.cutting_off import give_up_at
 from commands.campaign.run.interrupts import interruptible
-from commands.campaign.search.attempt import Attempt, finish
+from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.determinism_check import NotDeterministic
 from commands.campaign.search.run_record import COUNTED, REPLACED, TRIAL, AttemptResult
 from commands.campaign.subjects.catalogue import subject_of
+from harness.records.armed_crashes import stacks_of_crashes
+from harness.records.explanation import CrashStack
 from harness.store import RunFolder
 
 
@@ -47,15 +49,23 @@ def can_confirm(failure: AttemptResult, left_s: float) -> bool:
     return bool(failure.record.fingerprint) and failure.took_s <= left_s
 
 
-def confirm(failure: AttemptResult, until_s: float) -> None:
-    """Simulate a failure again. Raises NotDeterministic if that run differs, and OutOfTime."""
+def confirm(failure: AttemptResult, until_s: float) -> tuple[CrashStack, ...]:
+    """Simulate a failure again, and return the stacks at its armed crashes.
+
+    Raises NotDeterministic if that run differs, and OutOfTime.
+    """
     scenario, record = failure.attempt.scenario, failure.record
+    searching = subject_of(scenario.system).searching
     with interruptible():
-        again = finish(failure.attempt, partial(give_up_at, until_s))
+        interrupt = partial(give_up_at, until_s)
+        again = searching.simulate_failure(scenario, failure.attempt.recorded, interrupt)
         if again.results.fingerprint != record.fingerprint:
-            call = subject_of(scenario.system).searching.first_different_call(scenario)
+            call = searching.first_different_call(scenario)
             problem = f"seed {record.seed} is invalid, but its second run differs from {record.run}"
             raise NotDeterministic(f"{problem}; {call}" if call else problem)
+    if again.stacks is None:
+        return ()
+    return stacks_of_crashes(again.results, again.trace, again.stacks)
 
 
 def losses_that_matter(failure: AttemptResult, until_s: float) -> str:

@@ -10,6 +10,7 @@ import msgspec
 from cluster.command_name import REPRISE
 from commands.campaign.run.outcome import Finished, store_run
 from commands.campaign.shrink.regression_test import write_test
+from harness.records.explanation import EXPLANATION_FILE
 from harness.records.shrunk import FailureRate, Shrunk, ShrunkFiles
 from harness.store import RunFolder, write_atomically
 
@@ -36,8 +37,9 @@ class ShrunkFolder(ShrunkFiles):
 
 
 def _replace_run(finished: Finished, folder: RunFolder) -> None:
-    """Store a run, and delete the history of an earlier one."""
+    """Store a run, and delete the history and the explanation of an earlier one."""
     folder.history.unlink(missing_ok=True)
+    (folder.path / EXPLANATION_FILE).unlink(missing_ok=True)
     command = f"{REPRISE} replay {shlex.quote(str(folder.path))}"
     results = finished.results.replace(command=command, started="")
     store_run(msgspec.structs.replace(finished, results=results), folder)

@@ -32,6 +32,7 @@ from commands.campaign.shrink.first_guesses import (
 )
 from commands.campaign.shrink.further_seeds import further_seeds
 from commands.campaign.shrink.minimiser import repeat_passes
+from commands.campaign.shrink.needed_faults import note_needed_faults
 from commands.campaign.shrink.passes import (
     EPISODE_STEPS,
     FAULTS,
@@ -137,7 +138,7 @@ def shrink_simulated(
         ended = how_it_ends(partial(_reduce, failure, starts, candidates), best)
     folder = ShrunkFolder(failure.run, failure.cause)
     shutil.rmtree(folder.run.path / "nodes", ignore_errors=True)
-    runs = [simulate_system(best[-1].scenario, folder=folder.run)]
+    runs = [simulate_system(best[-1].scenario, folder=folder.run, with_stacks=True)]
     runs += [simulate_system(best[-1].scenario) for _ in range(REPLAYS - 1) if ended == "complete"]
     end_s = 0 if ended == "interrupted" else began_s + budget_s
     result = runs[0].scenario
@@ -159,7 +160,13 @@ def shrink_simulated(
     )
     folder.write(runs[0], shrunk, None, rate)
     measured = msgspec.structs.asdict(rate)
-    return {**summary_of(shrunk, folder), **measured, "interrupted": ended == "interrupted"}
+    needed = note_needed_faults(folder.run, result, failure.cause, is_complete=shrunk.complete)
+    return {
+        **summary_of(shrunk, folder),
+        **measured,
+        "needed_faults": needed,
+        "interrupted": ended == "interrupted",
+    }
 
 
 def _reduce(failure: Failure, starts: list[Scenario], candidates: _Candidates) -> None:

@@ -22,10 +22,13 @@ from cluster.command_name import CALLED
 from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.shrink.descent import descend
 from commands.campaign.shrink.first_guesses import clue_of, cut_scenario
+from commands.campaign.shrink.needed_faults import note_needed_faults
 from commands.campaign.shrink.regression_test import write_test
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
+from commands.campaign.shrink.wording import needed_lines
 from commands.campaign.systems.repeats import Failure, Repeater, Repetition
 from harness.errors import UserMistake
+from harness.history.operation import NEMESIS
 from harness.records.shrunk import FailureRate, shrunk_run
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
@@ -41,6 +44,8 @@ PROOF, PROOF_MIN = 10, 5
 
 START_S = 3.0
 """How much longer than its load a run takes, until one was measured."""
+
+_OF_A_RUN = ("faults", "operations")
 
 Progress = Callable[[int, str], None]
 
@@ -85,6 +90,8 @@ class _Shrinking:
         self._more_s: list[float] = []
         """How much longer than its load each run took."""
         self.tried = self.failed = 0
+        self.fewest_faults = math.inf
+        """Of any run that has failed alike."""
         self._refused: list[Scenario] = []
         self.left_out: list[Scenario] = []
         """Smaller versions of the newest scenario for which there was no time."""
@@ -167,6 +174,8 @@ class _Shrinking:
         began_s = self._clock()
         repetition = self._run(scenario)
         self._more_s.append(self._clock() - began_s - scenario.time_limit_s)
+        if repetition.alike:
+            self.fewest_faults = min(self.fewest_faults, fault_count(repetition.finished.results))
         return repetition
 
     def _is_result(self, scenario: Scenario) -> bool:
@@ -222,14 +231,19 @@ def shrink_system(
     (rate := FailureRate(failed, runs)).write(folder)
     test = write_test(folder, scenario, failure.cause, rate)
     faults = fault_count(folder.read_results())
+    is_complete = proved and not shrinking.left_out
+    # A smaller scenario that has failed only now and then shows that its faults are enough.
+    is_shown = is_complete and faults <= shrinking.fewest_faults
+    needed = note_needed_faults(folder, scenario, failure.cause, is_complete=is_shown)
     return {
         "run": str(failure.run.path),
         "cause": msgspec.to_builtins(failure.cause),
         "what": failure.words,
-        "before": _size(failure.scenario) | {"faults": fault_count(failure.run.read_results())},
-        "after": _size(scenario) | {"faults": faults},
+        "before": _size(failure.scenario) | _counted(failure.run),
+        "after": _size(scenario) | _counted(folder),
         "faults": faults,
-        "complete": not shrinking.left_out and proved,
+        "complete": is_complete,
+        "needed_faults": needed,
         "tried": shrinking.tried,
         "wall_s": round(shrinking.used_s, 1),
         "failed": failed,
@@ -271,9 +285,17 @@ def _size(scenario: Scenario) -> dict[str, float]:
     }
 
 
+def _counted(run: RunFolder) -> dict[str, float]:
+    """Return the faults and operations that a run has had, as its report counts them."""
+    history = run.read_history().operations
+    operations = sum(one.type == "invoke" and one.process != NEMESIS for one in history)
+    return {"faults": fault_count(run.read_results()), "operations": operations}
+
+
 def words_of(scenario: Scenario) -> str:
-    """Return the size of a scenario as text."""
-    return ", ".join(f"{name} {value:g}" for name, value in _size(scenario).items())
+    """Return the size of a scenario as text. Only a run tells its faults and operations."""
+    sizes = _size(scenario).items()
+    return ", ".join(f"{name} {value:g}" for name, value in sizes if name not in _OF_A_RUN)
 
 
 def describe_shrunk(summary: Mapping[str, Any]) -> str:
@@ -292,6 +314,7 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
         [
             summary["what"],
             f"  {sizes}; {end}",
+            *needed_lines(summary),
             f"  {summary['failed']} of {summary['runs']} runs failed",
             f"  scenario:  {summary['scenario']}",
             f"  test:      {summary['test']}",

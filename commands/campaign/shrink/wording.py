@@ -14,6 +14,11 @@ def size_words(size: tuple[int, int, int]) -> str:
     return f"operations {operations}, faults {faults}, nodes {nodes}"
 
 
+def needed_lines(summary: Mapping[str, Any]) -> list[str]:
+    """Return a line for each fault that the failure was shown to need."""
+    return [f"  it needs {fault}" for fault in summary.get("needed_faults", ())]
+
+
 def describe_shrunk(summary: Mapping[str, Any]) -> str:
     """Return the summary of a shrunk run as text."""
     before = summary["before"]
@@ -29,6 +34,7 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
     lines = [
         Cause(**summary["cause"]).words,
         f"  {sizes}; {end}",
+        *needed_lines(summary),
         f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",
         *(
             [f"  {summary['failed']} of {summary['runs']} seeds failed"]

@@ -80,6 +80,15 @@ class Searching(Protocol):
         """Like `simulate`, for a run that is stored in `folder`."""
         return self.explained(self.simulate(scenario, recorded=recorded, interrupt=interrupt))
 
+    def simulate_failure(
+        self,
+        scenario: Scenario,
+        recorded: Mapping[str, Sequence[int]],
+        interrupt: Callable[[], None],
+    ) -> Finished:
+        """Like `simulate`, for a seed that has failed; a system also gets `Finished.stacks`."""
+        return self.simulate(scenario, recorded=recorded, interrupt=interrupt)
+
     def explained(self, finished: Finished) -> Finished:
         """Return the run with those details of its findings that only a stored run is worth."""
         return finished

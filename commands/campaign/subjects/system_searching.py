@@ -96,6 +96,14 @@ class SystemSearching(Searching):
     ) -> Finished:
         return self.simulate(scenario, recorded=recorded, interrupt=interrupt, folder=folder)
 
+    def simulate_failure(
+        self,
+        scenario: Scenario,
+        recorded: Mapping[str, Sequence[int]],
+        interrupt: Callable[[], None],
+    ) -> Finished:
+        return self.simulate(scenario, recorded=recorded, interrupt=interrupt, with_stacks=True)
+
     def losses_that_matter(self, scenario: Scenario, run: RunFolder, until: float) -> str:
         from commands.campaign.shrink.losses_that_matter import losses_that_matter
 

@@ -175,6 +175,7 @@ def repeat_failure(
     program, only as many as fit into `CHANGED_BUDGET_S`.
     """
     runs = failed = 0
+    is_interrupted = False
     kept: Repetition | None = None
     otherwise: list[list[str]] = []
     """The causes of each repeat that failed in another way."""
@@ -183,7 +184,13 @@ def repeat_failure(
     budget_s = CHANGED_BUDGET_S if failure.copy.changed and times is None else math.inf
     with closing(Repeater(failure, base)) as repeats:
         while runs < (times or TIMES) and not (times is None and failed == runs == ENOUGH):
-            repetition = repeats.run(failure.scenario)
+            try:
+                repetition = repeats.run(failure.scenario)
+            except KeyboardInterrupt:
+                if kept is None:
+                    raise
+                is_interrupted = True
+                break
             runs += 1
             failed += repetition.alike
             if others := other_causes(failure.cause, repetition.finished.results):
@@ -207,6 +214,7 @@ def repeat_failure(
         **rate_summary(failure.run, failure.cause, failed, runs),
         "valid": kept.finished.results.valid,
         "changed_files": [*failure.copy.changed],
+        "interrupted": is_interrupted,
         "did_not_start": repeats.lost,
         "cause": msgspec.to_builtins(failure.cause),
         "what": failure.words,
@@ -265,6 +273,7 @@ def describe_repeats(summary: Mapping[str, Any]) -> str:
     scenario, run = shlex.quote(summary["scenario"]), shlex.quote(summary["replayed"])
     lines = [
         f"{summary['failed']} of {summary['runs']} repeats failed again: {summary['what']}",
+        *(["  interrupted; the repeat under way does not count"] if summary["interrupted"] else []),
         *_failed_otherwise(summary),
         *([f"  another version: it was {before}, and is {program}"] if before != program else []),
         *([f"  {lost} more did not start"] if lost else []),

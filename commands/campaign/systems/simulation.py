@@ -21,6 +21,7 @@ from cluster.worlds.activity import ACTIVITY
 from cluster.worlds.disks.mounted.backing import Losable
 from cluster.worlds.errors import WorldMissing
 from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from cluster.worlds.hosts.simulator.armed_calls import ArmedCall
 from cluster.worlds.hosts.simulator.call_log import first_different_call
 from cluster.worlds.hosts.simulator.clock_page import why_runs_may_differ
 from cluster.worlds.hosts.simulator.departures import blame
@@ -50,6 +51,7 @@ from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.stages import START, report_simulated, report_stage
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems import runner
+from commands.campaign.systems.crash_stacks import StackTaker
 from commands.campaign.systems.execution import judge_system, name_rule, store_scenario, try_system
 from commands.campaign.systems.observation import OF_EARLY_CHECKS, Observed
 from commands.campaign.systems.plan import all_methods, plan_system, system_with_options
@@ -102,8 +104,8 @@ def run_simulator(
     moves: tuple[Move, ...] = (),
     **wanted: Any,
 ) -> Ending:
-    """Simulate `scenario`; `wanted` are fields of `Simulation`. Raises UserMistake
-    and RunFailed.
+    """Simulate `scenario`; `wanted` are fields of `Simulation`, or `at_crash` of `simulate`.
+    Raises UserMistake and RunFailed.
     """
     if is_file(scenario.system):  # nodes see one name of its folder, however the user wrote it
         file = Path(scenario.system)
@@ -140,6 +142,7 @@ def _simulate(
     load: bool,
     moves: tuple[Move, ...],
     modules: str,
+    at_crash: Callable[[ArmedCall], None] | None = None,
     **wanted: Any,
 ) -> Ending:
     versions: dict[str, str] = {}
@@ -189,7 +192,7 @@ def _simulate(
         **wanted,
     )
     with world_errors():
-        return simulate(modules, simulation, interrupt, partial(_report, scenario))
+        return simulate(modules, simulation, interrupt, partial(_report, scenario), at_crash)
 
 
 def _in_old_project(task: runner.Task, moves: Sequence[Move]) -> runner.Task:
@@ -227,6 +230,7 @@ def simulate_system(
     interrupt: Callable[[], None] | None = None,
     folder: RunFolder | None = None,
     twice: bool = False,
+    with_stacks: bool = False,
     loses_only: tuple[Losable, ...] | None = None,
     moves: tuple[Move, ...] = (),
 ) -> Finished:
@@ -234,8 +238,9 @@ def simulate_system(
     RunFailed.
 
     A failure is run `twice` if asked; if the second run differs, it stays one, with a finding about
-    that.
+    that. The second run takes the stacks at armed crashes, and so does a run `with_stacks`.
     """
+    taker = StackTaker()
     if folder is not None:
         scenario = store_scenario(scenario, folder)
     path = str(folder.path) if folder else ""
@@ -247,6 +252,7 @@ def simulate_system(
         loses_only=loses_only,
         moves=moves,
         cut_s=cut_time_s(),
+        at_crash=taker.take if with_stacks else None,
     )
     observed = _left_by(ending, folder) if ending.result is None else _observed(ending.result)
     if folder is not None:
@@ -272,10 +278,13 @@ def simulate_system(
         results = results.replace(may_not_repeat=reason)
     if folder is not None and results.valid is True:
         (folder.path / ACTIVITY).unlink(missing_ok=True)  # only a finding has a diagram
-    again = run_simulator(scenario) if twice and results.valid is False else ending
+    is_repeated = twice and results.valid is False
+    again = run_simulator(scenario, at_crash=taker.take) if is_repeated else ending
     if again.fingerprint != ending.fingerprint:
         what = f"a second run of this seed was not the same; {first_difference(scenario)}"
         results.evidence.append(finding(_Obstacle.name, "stimulus", what))
+    elif with_stacks or is_repeated:
+        finished = msgspec.structs.replace(finished, stacks=taker.stacks)
     opened = [path for path in (*ending.executed, *ending.opened) if path.startswith("/")]
     commands = [as_now(command, moves) for command in finished.used.commands]
     used = msgspec.structs.replace(finished.used, opened=opened, commands=commands)

@@ -6,6 +6,7 @@ nodes lost changes with their power after the data was last seen and before it w
 fails after a power loss that took changes from it. Any other finding gets `with_earlier_losses`.
 """
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import islice
@@ -28,6 +29,8 @@ CIRCUMSTANCES, UNSYNCED = "circumstances", "unsynced"
 ZEROS = "zeros"
 """A further one, if power losses before the finding have left zeros: in which files."""
 
+_FAULTS_NAMED = re.compile(r"(, with [^;]* in between|(^|; )before this, ).*", re.DOTALL)
+"""How this module and `message_crashes` have named faults in every release."""
 _KINDS_MAX = 3
 """More kinds of faults than these point at no cause."""
 _CRASHES = {"kill": "a kill", "power": "a power loss"}
@@ -123,6 +126,14 @@ def with_earlier_losses(verdict: Verdict, trace: Sequence[Event]) -> Verdict:
         return {**found, UNSYNCED: files} if files else found
 
     return msgspec.structs.replace(verdict, evidence=[*map(with_files, verdict.evidence)])
+
+
+def where_it_showed(found: Mapping[str, Any]) -> str:
+    """Return the part of `CIRCUMSTANCES` that a headline may have: ``add at n1, then read at n2``.
+
+    The rest names faults that came before the finding, which does not show that it needs them.
+    """
+    return _FAULTS_NAMED.sub("", str(found.get(CIRCUMSTANCES, "")))
 
 
 def steps_of_loss(found: Mapping[str, Any], history: Sequence[Operation]) -> list[int]:

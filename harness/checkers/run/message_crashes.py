@@ -1,7 +1,7 @@
 """Adds to a finding the messages at which nodes had crashed before it.
 
 A job that a crash has lost or repeated shows much later, so the faults near the finding do not
-explain it.
+explain it. The words are for readers of the JSON; headlines leave them out (`where_it_showed`).
 """
 
 from collections.abc import Sequence

@@ -280,7 +280,7 @@ def test_the_power_loss_that_took_an_element_is_reported():
     assert (8, "power lost") in reported
     assert (8, "lost all or part of what it had not fsynced: bytes 0 to 3,217 of log") in reported
     assert card.sentences == [f"At the power loss, changes of log were not fsynced ({SYNCFS})."]
-    assert card.crashes == "in between, n1 lost its power"
+    assert not card.crashes, "nothing has shown that the loss needs the power loss"
     assert (10, "process killed") in reported
     assert max(reported) == (11, "started (start 4), after 1 ms down")
     assert (card.at_us, card.lines[-1].at_us) == (20_000, 20_000)

@@ -18,6 +18,7 @@ from commands.campaign.systems.repeats import Failure, recorded_failure, repeat_
 from commands.cli import main
 from commands.cli.options import known
 from harness.errors import RunFailed, UserMistake
+from harness.history.operation import Operation
 from harness.records.failure_cause import Cause
 from harness.scenario import At, FaultEntry, Scenario, dump_scenario
 from harness.store import RunFolder
@@ -78,7 +79,11 @@ def system(
         def execute(scenario: Scenario, _folder: RunFolder, _reach: Any) -> Finished:
             runs.append(scenario)
             found = results(fails=fails(scenario)) | {"facts": {"kills": len(scenario.faults)}}
-            return Finished(scenario=scenario, results=found, history=[], trace=[], draws={})
+            history = [
+                Operation(index=index, time_ns=index, process=index, type="invoke", f="read")
+                for index in range(round(scenario.rate * scenario.time_limit_s))
+            ]
+            return Finished(scenario=scenario, results=found, history=history, trace=[], draws={})
 
         monkeypatch.setattr(repeats, "execute_system", execute)
         return runs
@@ -117,6 +122,19 @@ def test_a_run_is_repeated_until_the_answer_is_clear(
     system(lambda _scenario: next(outcome))
 
     assert again(failed_run, times) == expected
+
+
+def test_an_interrupt_keeps_the_repeats_so_far(failed_run: RunFolder, system: Any) -> None:
+    """The third is under way, and does not count."""
+
+    def fails(_scenario: Scenario) -> bool:
+        if len(runs) == 3:
+            raise KeyboardInterrupt
+        return True
+
+    runs = system(fails)
+
+    assert again(failed_run) == (2, 2)
 
 
 def test_a_system_that_does_not_start_is_no_repeat(

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from struct import error as StructError  # noqa: N812 - it is a class
 from struct import unpack_from
+from typing import NamedTuple
 
 from cluster.worlds.disks.recording.native_stacks import unwinder
 from cluster.worlds.disks.recording.operations import Stack
@@ -30,10 +31,19 @@ _GO_LIBRARY = re.compile(
 _OURS = os.path.realpath(f"{__file__}/../../../../..")
 _OUR_FILES = tuple(f"{_OURS}/{one}" for one in ("commands/", "cluster/", "reprise_"))
 _PYTHON_LINE = re.compile(r'File "(.*)", line (\d+) in (.*)')
+_SYMBOL = re.compile(r"^([0-9a-f]+) ([0-9a-f]+) [TtWw] ([^@\n]+)", re.MULTILINE)
 _LINES_MAX = 16
 _TIMEOUT_S = 60
 
 Address = tuple[str, int]
+
+
+class SourceLine(NamedTuple):
+    """One call of a stack."""
+
+    file: str
+    number: int
+    function: str
 
 
 class SourceLines:
@@ -47,11 +57,12 @@ class SourceLines:
         """Look up the addresses of all these stacks at once, which is faster."""
         missing: dict[str, dict[int, None]] = {}
         for file, position in (one for stack in stacks for one in stack.native):
-            if (file, position) not in self._known and not _RUNTIME.search(file):
+            if (file, position) not in self._known and not is_runtime(file):
                 missing.setdefault(file, {})[position] = None
         for file, positions in missing.items():
-            found = _look_up(file, [*positions])
-            self._known |= {(file, one): found.get(one, []) for one in positions}
+            found = lines_at(file, [*positions])
+            for position in positions:
+                self._known[file, position] = [_line(*one) for one in found.get(position, ())]
 
     def of(self, stack: Stack) -> list[str]:
         """Return lines such as ``store.py:88 in commit``, the innermost first.
@@ -63,8 +74,9 @@ class SourceLines:
         for file, number, function in _PYTHON_LINE.findall(stack.traceback):
             if file.startswith(_OUR_FILES):
                 break  # it has called the user's function
-            if not _LIBRARY_SOURCE.search(file) or file == "<string>":
-                lines.append(_line(file, number, function))
+            line = SourceLine(file, int(number), function)
+            if not is_standard(line):
+                lines.append(_line(*line))
         return lines[:_LINES_MAX]
 
 
@@ -74,9 +86,39 @@ def missing_tools() -> str:
     return " and ".join(package for package, found in tools.items() if found is None)
 
 
-def _look_up(file: str, positions: list[int]) -> dict[int, list[str]]:
-    """Return the lines at positions in a program file; several where calls were inlined."""
-    found: dict[int, list[str]] = {}
+def is_runtime(file: str) -> bool:
+    """Return whether a program file only passes calls on, like the C library."""
+    return bool(_RUNTIME.search(file))
+
+
+def is_standard(line: SourceLine) -> bool:
+    """Return whether a line is in the sources of a standard library."""
+    return bool(_LIBRARY_SOURCE.search(line.file)) and line.file != "<string>"
+
+
+def symbols_at(file: str, positions: list[int]) -> dict[int, str]:
+    """Return the functions at those positions in a program file that lie within a symbol.
+
+    addr2line would give a function without a symbol the name of the one before it.
+    """
+    found: dict[int, str] = {}
+    with suppress(OSError, StructError, subprocess.SubprocessError):
+        addresses = {one: _address(file, one) for one in positions}
+        for table in (["--dynamic"], []) if positions else ():
+            words = ["nm", "--print-size", "--demangle", *table, file]
+            done = subprocess.run(words, capture_output=True, check=False, timeout=_TIMEOUT_S)
+            for start, size, name in _SYMBOL.findall(done.stdout.decode(errors="replace")):
+                span = range(int(start, 16), int(start, 16) + int(size, 16))
+                found |= {one: _short_name(name) for one in positions if addresses[one] in span}
+    return found
+
+
+def lines_at(file: str, positions: list[int]) -> dict[int, list[SourceLine]]:
+    """Return the lines at positions in a program file; several where calls were inlined.
+
+    Standard libraries are left out.
+    """
+    found: dict[int, list[SourceLine]] = {}
     with suppress(OSError, StructError, subprocess.SubprocessError):
         by_address = {_address(file, one): one for one in positions}
         # Twice: at first addr2line gives an inlined function of Go the name of its caller.
@@ -91,7 +133,7 @@ def _look_up(file: str, positions: list[int]) -> dict[int, list[str]]:
                     source.endswith((".go", ".s")) and _GO_LIBRARY.match(function)
                 )
                 if number.isdecimal() and int(number) and not is_library:
-                    lines.append(_line(source, number, _short_name(function)))
+                    lines.append(SourceLine(source, int(number), _short_name(function)))
     return found
 
 
@@ -115,5 +157,5 @@ def _short_name(function: str) -> str:
     return re.split(r"::|/", plain.removesuffix(" const"))[-1].strip() or function
 
 
-def _line(source: str, number: str, function: str) -> str:
+def _line(source: str, number: int, function: str) -> str:
     return f"{os.path.basename(source)}:{number} in {function}"

@@ -42,7 +42,7 @@ def hand_over(node: Node, tracer: Tracer, outside: str) -> list[int]:
             os.waitpid(parent.tid, abi.ALL_THREADS)
     for thread in node.threads():
         _detach_asleep(thread)
-    return [_real_id(process, outside) for process in node.processes.values()]
+    return [real_id(process, outside) for process in node.processes.values()]
 
 
 def _detach_asleep(thread: Thread) -> None:
@@ -59,7 +59,7 @@ def _detach_asleep(thread: Thread) -> None:
     call("ptrace", abi.DETACH, thread.tid, None, None)
 
 
-def _real_id(process: Process, outside: str) -> int:
-    """A /proc shows the process of a pidfd by the id that it has in the namespace of that /proc."""
+def real_id(process: Process, outside: str) -> int:
+    """Return the id of a process on the real machine, whose /proc tells it for a pidfd."""
     about = read_file(f"{outside}/proc/self/fdinfo/{process.handle}")
     return int(re.findall(rb"^Pid:\s*(\d+)", about, re.MULTILINE)[0])

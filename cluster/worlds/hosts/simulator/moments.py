@@ -16,7 +16,7 @@ from cluster.worlds.world import Moment
 
 class ArmedMoment:
     """At most one moment. `report` returns a function that writes to a pipe of the runner, and
-    closes it.
+    closes it. `at_crash` gets the thread that has just sent an armed message.
     """
 
     def __init__(
@@ -26,7 +26,10 @@ class ArmedMoment:
         links: Links,
         nodes: Mapping[str, Node],
         report: Callable[[int], Callable[[bytes], None]],
+        *,
+        at_crash: Callable[[Thread], None],
     ) -> None:
+        self._at_crash = at_crash
         self._scheduler, self._network, self._links = scheduler, network, links
         self._nodes, self._report = nodes, report
         self._tell: Callable[[bytes], None] | None = None
@@ -72,6 +75,7 @@ class ArmedMoment:
         if name == "send":
             self._network.collect(self._network.sent.poll(0, 1024))
             if thread.node.paused:
+                self._at_crash(thread)
                 self._scheduler.stall(thread, 0)
 
     def _lets_pass(self, link: Link, ports: tuple[int, int], data: bytes) -> bool:

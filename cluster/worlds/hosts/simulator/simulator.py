@@ -15,7 +15,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.simulator.armed_calls import ARMED_CALL, ArmedCall
 from cluster.worlds.hosts.simulator.server import POSITION, Ending
 from cluster.worlds.hosts.simulator.supervisor import Simulation
 from cluster.worlds.hosts.simulator.system_calls import PERSONALITY
@@ -83,13 +86,16 @@ def simulate(
     simulation: Simulation,
     interrupt: Callable[[], None] | None = None,
     progress: Callable[[int, int], None] | None = None,
+    at_crash: Callable[[ArmedCall], None] | None = None,
 ) -> Ending:
     """Make a simulation whose runner is that of `module`. Raises WorldMissing and WorldFailed.
 
     `interrupt` is called now and then, and may raise to end the simulation. So is `progress`, with
-    the nanoseconds since the simulation and since its load began (0: it has not).
+    the nanoseconds since the simulation and since its load began (0: it has not). `at_crash` may
+    look at each thread that has reached an armed crash.
     """
     require_simulator()
+    simulation = replace(simulation, shows_armed_calls=at_crash is not None)
     # It is put back only after an answer: the late one of another run would be taken for ours.
     server: _Server | None = vars(_own).pop("server", None)
     if server is not None and (server.module, server.owner) != (module, os.getpid()):
@@ -97,7 +103,7 @@ def simulate(
         server = None
     server = server or _Server(module)
     try:
-        ending = _ask(server.socket, simulation, interrupt, progress)
+        ending = _ask(server.socket, simulation, interrupt, progress, at_crash)
         if ending.error is not None:
             raise ending.error  # noqa: TRY301 - the server may not be fit for another
     except BaseException:
@@ -125,12 +131,20 @@ def _ask(
     simulation: Simulation,
     interrupt: Callable[[], None] | None,
     progress: Callable[[int, int], None] | None,
+    at_crash: Callable[[ArmedCall], None] | None,
 ) -> Ending:
     try:
         server.sendall(bytes([bool(simulation.calls)]) + pickle.dumps(simulation))
         while True:
             if select.select([server], [], [], _INTERRUPT_S)[0]:
-                if server.recv(1, socket.MSG_PEEK) != b"\0":
+                kind = server.recv(1, socket.MSG_PEEK)
+                if kind == ARMED_CALL and at_crash is not None:
+                    with server.makefile("rb") as message:
+                        message.read(len(ARMED_CALL))
+                        at_crash(pickle.load(message))  # noqa: S301 - from our server
+                    server.sendall(ARMED_CALL)
+                    continue
+                if kind != b"\0":
                     break
                 position = POSITION.unpack(server.recv(POSITION.size, socket.MSG_WAITALL))
                 if progress is not None:

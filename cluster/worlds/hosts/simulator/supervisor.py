@@ -23,6 +23,7 @@ from cluster.worlds.disks.mounted.backing import Losable
 from cluster.worlds.hosts.namespaces.namespaces import addresses, bridge_for
 from cluster.worlds.hosts.namespaces.program_host import Struck
 from cluster.worlds.hosts.simulator import programs
+from cluster.worlds.hosts.simulator.armed_calls import show_to_harness
 from cluster.worlds.hosts.simulator.assertion_files import AssertionFiles
 from cluster.worlds.hosts.simulator.asynchronous_io import AsynchronousIO
 from cluster.worlds.hosts.simulator.call_log import CallLog
@@ -106,6 +107,10 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """
     debugged: str = ""
     """The node that is left stopped at `until_ns`, until `Ending.release`."""
+    armed_since_ns: int | None = None
+    """Stop at the first armed call of `debugged` after this time of the load."""
+    shows_armed_calls: bool = False
+    """See `armed_calls`."""
     moves: tuple[Move, ...] = ()
     """For a replay, see `moved_folders`."""
     archive: Archive | None = None
@@ -172,7 +177,9 @@ class Supervisor:
         self._timers = Timers(scheduler)
         self._spins = Spins(scheduler, page, self._draws("spins"), simulation.spin_s)
         self._add_handlers(scheduler, page, world)
-        self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
+        self.moment = ArmedMoment(
+            scheduler, self.network, self.links, self._nodes, self._report, at_crash=self._at_crash
+        )
         self._deadline: list[Any] = []
         self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)
         self.fingerprint = self.began_ns = 0
@@ -265,6 +272,7 @@ class Supervisor:
             try:
                 self.tracer.run(self._running)
             except Crashed as crashed:
+                self._at_crash(self._running)
                 self._struck = Struck(self.clock[NOW], *crashed.args)
                 if self._struck.crash.power and self._running.node in self._silenced:
                     self.network.switch_off(self._running.node)
@@ -275,6 +283,16 @@ class Supervisor:
                 resolver.answer_waiting()
             if events := sent(0, 1024):
                 self.network.collect(events)
+
+    def _at_crash(self, thread: Thread) -> None:
+        """Let others look at a thread that stands at an armed call. Raises Stopped."""
+        wanted = self._simulation
+        time_ns = self.clock[NOW] - self.began_ns
+        is_due = wanted.armed_since_ns is not None and time_ns > wanted.armed_since_ns
+        if is_due and thread.node.name == wanted.debugged:
+            raise Stopped(None)
+        if wanted.shows_armed_calls:
+            show_to_harness(thread, time_ns, self.secrets.known, self.logs.outside)
 
     def check_time(self) -> None:
         """Act on `Simulation.cut_s`; raises Stopped. Call it often. A signal handler may do that,

@@ -1,0 +1,127 @@
+"""Takes the stack at each armed crash of a simulation, while the thread still stands there."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+from typing import Final
+
+from cluster.ledger import legible
+from cluster.node_names import service_of
+from cluster.worlds.disks.recording.source_lines import (
+    SourceLine,
+    is_runtime,
+    is_standard,
+    lines_at,
+    missing_tools,
+    symbols_at,
+)
+from cluster.worlds.hosts.simulator.armed_calls import ArmedCall
+from commands.campaign.systems.python_stacks import NoStack, python_stack, runs_python
+from harness.records.explanation import CrashStack, Frame
+
+STACKS_MAX: Final = 200
+FRAMES_MAX: Final = 32
+_TEXT_MAX: Final = 240
+_OF_OTHERS: Final = re.compile(
+    r"/(site-packages|dist-packages|\.?cargo/(registry|git)|pkg/mod|vendor|third_party)/"
+)
+
+
+class StackTaker:
+    """Collects the `stacks` of one simulation."""
+
+    def __init__(self) -> None:
+        self.stacks: list[CrashStack] = []
+        self._known: dict[object, list[SourceLine]] = {}
+        """Native stacks that were looked up, which takes long in a large program."""
+
+    def take(self, call: ArmedCall) -> None:
+        """Add the stack of `call`, or why there is none. That never fails the run."""
+        lines: list[SourceLine] = []
+        try:
+            lines = self._lines(call)
+            why = "" if any(one.number for one in lines) else _why_no_lines(call)
+        except NoStack as reason:
+            why = str(reason)
+        except (OSError, ValueError, subprocess.SubprocessError) as error:
+            why = f"the process could not be read ({error}); try replay --debug"
+        mask = call.secrets.mask()
+
+        def shown(text: str) -> str:
+            return legible(mask.text(text))[:_TEXT_MAX]
+
+        frames = tuple(_frame(line, call.pid, shown) for line in most_telling(lines))
+        self.stacks.append(
+            CrashStack(node=call.node, time_ns=call.time_ns, frames=frames, why_missing=shown(why))
+        )
+
+    def _lines(self, call: ArmedCall) -> list[SourceLine]:
+        if len(self.stacks) >= STACKS_MAX:
+            raise NoStack(f"only the first {STACKS_MAX} crashes get a stack; shrink the run")
+        if runs_python(call.pid) and (lines := python_stack(call)):
+            return lines
+        if tools := missing_tools():
+            raise NoStack(f"install {tools}, and replay the run")
+        key = (service_of(call.node), call.native)
+        if key not in self._known:
+            self._known[key] = _native_stack(call)
+        return self._known[key]
+
+
+def most_telling(lines: Sequence[SourceLine]) -> list[SourceLine]:
+    """Return a stack of bounded length, in its order. Libraries give way to the user's calls."""
+    ranked = sorted(range(len(lines)), key=lambda at: not _is_own(lines[at]))
+    kept = [lines[at] for at in sorted(ranked[:FRAMES_MAX])]
+    if left_out := len(lines) - len(kept):
+        kept.append(SourceLine("", 0, f"({left_out} more left out)"))
+    return kept
+
+
+def _native_stack(call: ArmedCall) -> list[SourceLine]:
+    """Code without debug information gets the name of its function, if that has a symbol."""
+    found: dict[tuple[str, int], list[SourceLine]] = {}
+    for file in {file for file, _ in call.native if not is_runtime(file)}:
+        path = f"/proc/{call.pid}/root{file}"
+        positions = [position for other, position in call.native if other == file]
+        lines = lines_at(path, positions)
+        symbols = symbols_at(path, [one for one in positions if not lines.get(one)])
+        lines |= {position: [SourceLine(file, 0, name)] for position, name in symbols.items()}
+        found |= {(file, position): calls for position, calls in lines.items()}
+    return [line for address in call.native for line in found.get(address, ())]
+
+
+def _why_no_lines(call: ArmedCall) -> str:
+    program = Path(f"/proc/{call.pid}/comm").read_text(errors="replace").strip()
+    return (
+        f"{program} has no debug information; "
+        "lines need Python, or a compiled program that is built with -g and not stripped"
+    )
+
+
+def _is_own(line: SourceLine) -> bool:
+    return bool(line.number) and not is_standard(line) and not _OF_OTHERS.search(line.file)
+
+
+def _frame(line: SourceLine, pid: int, shown: Callable[[str], str]) -> Frame:
+    return Frame(
+        function=shown(line.function),
+        file=shown(line.file),
+        line=line.number,
+        source=shown(_source(line, pid)) if _is_own(line) else "",
+        is_own=_is_own(line),
+    )
+
+
+def _source(line: SourceLine, pid: int) -> str:
+    """Return the text of a line, if the process can see its file."""
+    path = Path(f"/proc/{pid}/{'root' if line.file.startswith('/') else 'cwd'}/{line.file}")
+    with suppress(OSError, ValueError):
+        if path.is_file():
+            with path.open(encoding="utf-8", errors="replace") as file:
+                return next(islice(file, line.number - 1, None), "").strip()
+    return ""

@@ -1,0 +1,90 @@
+"""Reads the Python stack of a stopped thread with py-spy, which only reads its memory.
+
+`explore` lets Python print its own stack. That needs code in the program, which would change a
+simulated run.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import NamedTemporaryFile
+
+from cluster.systems.optional_libraries import fetch
+from cluster.worlds.disks.recording.source_lines import SourceLine
+from cluster.worlds.hosts.simulator.armed_calls import ArmedCall
+
+_PYTHON = re.compile(rb"/(lib)?python\d[\d.]*[a-z]?(\.so[\d.]*)?$", re.MULTILINE)
+_TIMEOUT_S = 10
+
+
+class NoStack(Exception):
+    """Says why there is no stack, and what to do."""
+
+
+def runs_python(pid: int) -> bool:
+    """Return whether a process has loaded CPython."""
+    return bool(_PYTHON.search(Path(f"/proc/{pid}/maps").read_bytes()))
+
+
+def find_py_spy() -> str | None:
+    """Return the path of py-spy. The one that was installed with Reprise need not be in PATH."""
+    return shutil.which("py-spy", path=Path(sys.executable).parent) or shutil.which("py-spy")
+
+
+def python_stack(call: ArmedCall) -> list[SourceLine]:
+    """Return the calls, innermost first; none if the thread runs no Python. Raises NoStack."""
+    dump = [_py_spy(), "dump", "--nonblocking", "--json", "--pid", str(call.pid)]
+    try:
+        with _finding_libpython(call) as prefix:
+            done = subprocess.run(
+                [*prefix, *dump], capture_output=True, check=True, timeout=_TIMEOUT_S
+            )
+    except subprocess.CalledProcessError as failure:
+        reason = failure.stderr.decode(errors="replace").partition("\n")[0]
+        raise NoStack(f"py-spy cannot read this Python ({reason}); try replay --debug") from None
+    return [
+        SourceLine(frame["filename"], frame["line"], frame["name"])
+        for thread in json.loads(done.stdout)
+        if thread["thread_id"] == call.pthread
+        for frame in thread["frames"]
+    ]
+
+
+def _py_spy() -> str:
+    if find_py_spy() is None:
+        try:
+            fetch(["py-spy"], "the stack of a Python program")
+        except ImportError as lacking:
+            raise NoStack(str(lacking)) from None
+    if (found := find_py_spy()) is None:
+        raise NoStack("py-spy is missing; install it with pip, and replay the run")
+    return found
+
+
+@contextmanager
+def _finding_libpython(call: ArmedCall) -> Iterator[list[str]]:
+    """Yield the words to put before py-spy, so that it finds the libpython of a container.
+
+    py-spy puts the root folder of the process before the paths in its memory map. After a chroot
+    they have it already. So py-spy gets a map without it, in a mount namespace of its own.
+    """
+    maps = Path(f"/proc/{call.pid}/maps")
+    root = os.fsencode(maps.with_name("root").readlink())
+    inside, count = re.subn(rb" %b(?=/.*/libpython)" % re.escape(root), b" ", maps.read_bytes())
+    if not count:
+        yield []
+        return
+    as_supervisor = ["nsenter", f"--target={call.supervisor}", "--user", "--preserve-credentials"]
+    with NamedTemporaryFile(buffering=0) as file:
+        file.write(inside)
+        script = f'mount --bind "$0" {maps} && exec "$@"'
+        unshared = ["unshare", "--mount", "sh", "-c", script, file.name]
+        yield [*as_supervisor, *unshared] if os.geteuid() else unshared

@@ -1,0 +1,50 @@
+"""The lines of the terminal that say where nodes stood when they were crashed."""
+
+import shlex
+from collections.abc import Collection
+from pathlib import Path
+from typing import Final
+
+from cluster.command_name import CALLED
+from harness.records.explanation import CrashStack, Frame, read_explanation
+from harness.store import RunFolder
+from reports.wording import counted
+
+PLACES_MAX: Final = 3
+_FRAMES_MAX: Final = 3
+
+
+def until_option(crash_ns: int) -> str:
+    """Return the option with which ``replay --debug`` stops at the call of a crash."""
+    return f"--until {(crash_ns + 999) // 1000 / 1e6:.6f}s"
+
+
+def crash_lines(run: RunFolder, only_at_us: Collection[int] | None = None) -> list[str]:
+    """Return the places of the last armed crashes, and the command that stops at the last."""
+    stacks = read_explanation(run.path).stacks
+    if only_at_us is not None:
+        stacks = tuple(one for one in stacks if one.time_ns // 1000 in only_at_us)
+    places = [*dict.fromkeys(map(_place, reversed(stacks)))]
+    lines = [f"  crashed:   {place}" for place in reversed(places[:PLACES_MAX])]
+    if more := len(places[PLACES_MAX:]):
+        lines.append(
+            f"             and {counted(more, 'earlier place')}; shrink shows which matter"
+        )
+    if stacks and stacks[-1].frames:
+        options = f"{until_option(stacks[-1].time_ns)} --debug {stacks[-1].node}"
+        lines.append(f"  debug:     {CALLED} replay {shlex.quote(str(run.path))} {options}")
+    return lines
+
+
+def _place(stack: CrashStack) -> str:
+    if not stack.frames:
+        return f"no stack: {stack.why_missing}"
+    frames = [one for one in stack.frames if one.is_own] or stack.frames
+    calls = ", from ".join(map(_call, frames[:_FRAMES_MAX]))
+    return f"{stack.node} at {calls}" + (f" ({stack.why_missing})" if stack.why_missing else "")
+
+
+def _call(frame: Frame) -> str:
+    if not frame.line:
+        return frame.function
+    return f"{Path(frame.file).name}:{frame.line} in {frame.function}"
