@@ -1,0 +1,163 @@
+"""The card of a system's finding follows its element through logs, messages, writes and crashes."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+from system_runs import MS, crash, stored_run, write_activity, write_logs
+
+from cluster.worlds.activity import DiskCall, Message
+from cluster.worlds.log_times import TIMES
+from harness.history.operation import NEMESIS, Operation
+from harness.records.explanation import EXPLANATION_FILE, CrashStack, Explanation, Frame
+from reports.element.needle import Needle
+from reports.element.short_form import LINES_MAX, short_story
+from reports.findings import cards
+from reports.loading import read_run
+from reports.page import render
+
+JOB = 700_134
+LOSS = [(100, 110, "n1", "add", JOB), (500, 510, "n1", "read", []), (900, 910, "n1", "read", [])]
+TWICE = {"checker": "jobs", "what": f"job {JOB} took effect more than once"}
+
+
+def card_of(run, found=None, more=()):
+    data = read_run(run)
+    context = msgspec.structs.replace(data.context, history=[*data.history, *more])
+    return cards([found] if found else data.results.evidence, context)[0]
+
+
+def texts(card):
+    return [line.text for line in card.lines]
+
+
+def card_of_job(run, found, effects, more=()):
+    calls = [
+        (100, "submit", {"args": [JOB]}, None),
+        (9000, "effects", {"args": [], "read": True}, effects),
+    ]
+    history = []
+    for ms, f, value, result in calls:
+        history.append(Operation(time_ns=ms * MS, process=0, type="invoke", f=f, value=value))
+        done = {"type": "ok", "value": {**value, "result": result}, "node": "n1"}
+        history.append(Operation(time_ns=(ms + 5) * MS, process=0, f=f, **done))
+    return card_of(run, {**found, "operations": [3]}, [*history, *more])
+
+
+def test_a_doubled_job_has_its_request_its_lines_its_crash_and_a_short_answer(tmp_path):
+    """The power loss of a node that never had the job is only counted, without its files."""
+    run = stored_run(tmp_path, [], [*crash(201, 300, "n2"), *crash(5000, 5100, "n3", "power")])
+    billed = b"order 700134 billed\n"
+    write_logs(run, {"n2": [(200, billed), (350, b"order 7001345 billed\n"), (400, billed)]})
+    write_activity(run, [Message(102 * MS, "n1", "n2", 1, 11, b"bill 700134", MS)])
+
+    card = card_of_job(run, TWICE | {"unsynced": ["log"], "zeros": ["log"]}, [*range(99), JOB, JOB])
+
+    assert texts(card) == [
+        "invoke submit (700134) at n1",
+        "sent to n2: bill 700134",
+        "ok submit (700134) at n1",
+        "logged: order 700134 billed",
+        "process killed",
+        "started (start 2), after 99 ms down",
+        "logged: order 700134 billed",
+        "invoke effects () at n1",
+        "effects() at n1 returned 101 items; 700134 is there 2 times",
+    ]
+    assert (card.subject, card.left_out, card.sentences) == ("job 700134", "1 more fault", [])
+
+
+def test_overdue_work_has_its_episode_and_the_last_words_of_the_silent_node(tmp_path):
+    """The worker never got the job, so none of its lines names it."""
+    run = stored_run(tmp_path, [], crash(20, 30, "n3"))
+    write_logs(run, {"n2": [(25, b"consumer thread died\n")]})
+    ends = [(10, {"entry": "db: kill"}), (2000, {"is_overdue": True})]
+    episode = [
+        Operation(time_ns=ms * MS, process=NEMESIS, type="info", f="episode", value=value)
+        for ms, value in ends
+    ]
+    found = {"checker": "jobs", "what": f"after a wait of 7 s, job {JOB} had no effect"}
+
+    told = texts(card_of_job(run, found, [], episode))
+
+    assert told[:2] == ["process killed", "its log ends with: consumer thread died"]
+    assert "work is overdue after the episode: db: kill" in told
+
+
+@pytest.mark.parametrize(
+    ("calls", "fate"),
+    [
+        ("write sync_begins fsync power_loss", "synced 2 ms later"),
+        ("sync_begins write fsync power_loss", "not synced at the power loss at 0.104 s"),
+        ("write", "not synced"),
+    ],
+)
+def test_a_write_says_whether_it_was_synced(tmp_path, calls, fate):
+    """A sync that began before the write does not cover it. The value is found in binary."""
+    run = stored_run(tmp_path, LOSS)
+    data = {"write": JOB.to_bytes(8, "little")}
+    records = [
+        DiskCall(ms * MS, "n1", call, "wal", data=data.get(call, b""))
+        for ms, call in enumerate(calls.split(), 101)
+    ]
+    write_activity(run, records)
+
+    assert f"wrote to wal: 700134; {fate}" in texts(card_of(run))
+
+
+def test_a_flood_of_lines_is_counted_and_hides_no_other_line(tmp_path):
+    """What a program has logged stays text on the page."""
+    run = stored_run(tmp_path, LOSS)
+    write_logs(run, {"n2": [(200, b"polling 700134\n" * 2000), (300, b"<img> drops 700134\n")]})
+
+    card = card_of(run)
+
+    assert [line.text for line in card.lines if line.sign == "log"] == [
+        "logged: polling 700134 (and 1,999 more like it, until 0.200 s)",
+        "logged: <img> drops 700134",
+    ]
+    assert card.left_out == "1,999 more log lines"
+    assert "<img>" not in render(read_run(run))
+
+
+def test_a_log_without_times_is_quoted_below_the_story(tmp_path):
+    """Earlier releases recorded none."""
+    run = stored_run(tmp_path, LOSS)
+    write_logs(run, {"n2": [(200, b"drops 700134\n")]})
+    (run.node("n2") / TIMES).unlink()
+
+    assert "At an unknown time, n2 logged: drops 700134" in card_of(run).remarks
+
+
+def test_a_crash_shows_the_own_frames_first_or_why_it_has_none(tmp_path):
+    """The terminal has the top one."""
+    run = stored_run(tmp_path, LOSS, [*crash(200, 210, "n1"), *crash(300, 310, "n2")])
+    frames = (
+        Frame(function="sendall"),
+        Frame(function="bill", file="shop.py", line=9, is_own=True),
+    )
+    stacks = (
+        CrashStack(node="n1", time_ns=200 * MS, frames=frames),
+        CrashStack(node="n2", time_ns=300 * MS, why_missing="it has no symbols"),
+    )
+    (run.path / EXPLANATION_FILE).write_bytes(msgspec.json.encode(Explanation(stacks=stacks)))
+
+    page, short = render(read_run(run)), short_story(card_of(run))
+
+    assert page.index("in bill (shop.py:9)") < page.index("in sendall") < page.index("no symbols")
+    assert "in bill (shop.py:9)" in map(str.strip, short)
+    assert len(short) <= LINES_MAX + 2
+
+
+@pytest.mark.parametrize(
+    ("value", "named", "others"),
+    [
+        (JOB, [b"e700134", b"[1,700134]"], [b"10:00:01.700134", b"17001340"]),
+        (34, [b"order 34.", b"claim:34"], [b"10:34:01", b"10.0.0.34", b"$34", b"a34f"]),
+    ],
+)
+def test_a_part_of_another_number_is_not_the_value(value, named, others):
+    """Times, addresses and lengths have digits too."""
+    lines = Needle([value]).lines_in(b"\n".join([*others, *named]))
+
+    assert [line.strip() for _, line in lines] == named
