@@ -235,7 +235,9 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
     files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
     zeros = found.get(ZEROS, [])
-    if element.subject or found.get("node"):
+    if found.is_consequence and not element.subject and not found.get("node"):
+        files, zeros = [], []  # the card of its cause has those that matter
+    elif element.subject or found.get("node"):
         nodes = {line.who for line in lines if line.sign == "work_lost"}
         nodes = nodes if element.subject else {found["node"]}
         files, zeros = (_of_nodes(paths, nodes, context.trace) for paths in (files, zeros))
@@ -374,7 +376,7 @@ def _operation_lines(
 ) -> list[Line]:
     """Return the lines of an invocation and its completion."""
     ends = [(one.invoked, invocation_phrase(one))] if one.invoked is not one.ended else []
-    cut = answer_phrase(one.ended, subject.value) if subject else ""
+    cut = answer_phrase(one.ended, subject) if subject else ""
     ends.append((one.ended, cut or completion_phrase(found, one, trace)))
     return [
         Line(

@@ -400,7 +400,7 @@ def _story_lines(card: Card) -> list[str]:
 
 def _unsynced_files(summary: Summary, card: Card | None, field: str = UNSYNCED) -> list[str]:
     """Return the files whose lost changes, or `ZEROS`, can explain a finding that is printed."""
-    if card and card.subject:
+    if card and (card.subject or card.node):
         return card.zeros if field == ZEROS else card.unsynced
     firsts = [kind.first for kind in alike(summary.evidence)[:FINDINGS_SHOWN]]
     return [path for found in firsts if _matters(found, summary) for path in found.get(field, ())]

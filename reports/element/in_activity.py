@@ -16,6 +16,11 @@ _CHANGES: Final = {
     "unlink": "removed {path}",
     "truncate": "truncated {path}",
 }
+_REMOVALS: Final = {
+    "rename": "the file was replaced",
+    "unlink": "the file was removed",
+    "truncate": "cut off the file",
+}
 _SLOW_NS: Final = 100_000_000
 _READABLE: Final = re.compile(rb"[\t\n\r -~]{3,}")
 _LENGTHS_OF_REDIS: Final = re.compile(rb"(?m)^[$*]\d+\r\n")
@@ -32,7 +37,7 @@ def search_activity(
     Messages from and to clients are left out, because the operations stand for them.
     """
     since_ns, until_ns = span_ns
-    writes = _UnsyncedWrites()
+    writes = _Fates()
     statements: dict[tuple[str, bytes], bytes] = {}
     last: dict[str, Message] = {}
     for record in activity.between(-activity.began_ns, until_ns):
@@ -104,42 +109,55 @@ def _text(data: bytes, record: Message | DiskCall) -> str:
     return text + "…" * (len(record.data) < record.size) if text else f"{record.size:,} bytes"
 
 
-class _UnsyncedWrites:
+class _Fates:
     """Follows writes through the later calls of their disks, and adds their fate to their text."""
 
     def __init__(self) -> None:
-        self._written: dict[tuple[str, str], list[tuple[DiskCall, Step]]] = {}
+        self._written: dict[tuple[str, str], dict[Step, int]] = {}
+        """Node and file -> its writes, with their offsets."""
+        self._unsynced: set[Step] = set()
         self._covered: set[Step] = set()
         """A sync covers only what was written before it began."""
 
     def watch(self, write: DiskCall, step: Step) -> None:
-        self._written.setdefault((write.node, write.path), []).append((write, step))
+        self._written.setdefault((write.node, write.path), {})[step] = write.offset
+        self._unsynced.add(step)
 
     def see(self, call: DiskCall) -> None:
         file = (call.node, call.path)
+        writes = self._written.get(file, {})
         if call.operation == "sync_begins":
-            self._covered.update(step for _, step in self._written.get(file, ()))
+            self._covered.update(writes)
         elif call.operation == "fsync":
-            for write, step in self._written.pop(file, ()):
-                is_inside = not call.size or 0 <= write.offset - call.offset < call.size
-                if step in self._covered and is_inside:
-                    step.text += f"; synced {duration_phrase(call.at_ns - step.at_ns)} later"
-                else:
-                    self._written.setdefault(file, []).append((write, step))
-        elif call.operation in ("rename", "unlink"):
-            for _, step in self._written.pop(file, ()):
-                step.text += f"; not synced when the file was removed at {time_phrase(call.at_ns)}"
+            for step in self._unsynced & self._covered & writes.keys():
+                if not call.size or 0 <= writes[step] - call.offset < call.size:
+                    self._settle(step, f"synced {duration_phrase(call.at_ns - step.at_ns)} later")
+        elif call.operation in _REMOVALS:
+            self._remove(writes, call)
             if moved := self._written.pop((call.node, call.source), None):
                 self._written[file] = moved
         elif call.operation in ("power_loss", "settled"):
-            files = [one for one in self._written if one[0] == call.node]
-            for _, step in (pair for one in files for pair in self._written.pop(one)):
-                if call.operation == "settled":
-                    step.text += f"; stored with the whole disk at {time_phrase(call.at_ns)}"
-                else:
-                    step.text += f"; not synced at the power loss at {time_phrase(call.at_ns)}"
-                    step.lost_ns = call.at_ns
+            self._settle_disk(call)
+
+    def _remove(self, writes: dict[Step, int], call: DiskCall) -> None:
+        for step in [one for one, offset in writes.items() if offset >= call.offset]:
+            del writes[step]
+            self._settle(step, "not synced")
+            step.text += f"; {_REMOVALS[call.operation]} at {time_phrase(call.at_ns)}"
+
+    def _settle_disk(self, call: DiskCall) -> None:
+        for step in [one for one in self._unsynced if one.node == call.node]:
+            if call.operation == "settled":
+                self._settle(step, f"stored with the whole disk at {time_phrase(call.at_ns)}")
+            else:
+                self._settle(step, f"not synced at the power loss at {time_phrase(call.at_ns)}")
+                step.lost_ns = call.at_ns
+
+    def _settle(self, step: Step, fate: str) -> None:
+        if step in self._unsynced:
+            self._unsynced.remove(step)
+            step.text += f"; {fate}"
 
     def end(self) -> None:
-        for _, step in (pair for pairs in self._written.values() for pair in pairs):
+        for step in self._unsynced:
             step.text += "; not synced"

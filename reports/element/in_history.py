@@ -7,7 +7,7 @@ from cluster.node_names import service_of
 from harness.history.joint import plain_name, workload_of
 from harness.history.operation import NEMESIS, Operation
 from harness.history.promised import ARGS, RESULT, call_words, is_call, is_read
-from reports.element.subject import accesses
+from reports.element.subject import Subject, accesses
 from reports.finding_operations import Named
 from reports.wording import compact, counted
 from workloads.recognisable import Scalar, is_recognisable, scalars
@@ -16,16 +16,16 @@ _ITEMS_SHOWN: Final = 3
 
 
 def operations_like(
-    wrong: Operation | None, history: Sequence[Operation], *, by_store: bool
+    wrong: Named | None, history: Sequence[Operation], *, by_store: bool
 ) -> Iterator[Named]:
     """Yield the completed operations of the workload, and of the store, that `wrong` is of."""
     invoked: dict[int, Operation] = {}
     for one in history:
-        if one.process == NEMESIS or (wrong and workload_of(one.f) != workload_of(wrong.f)):
+        if one.process == NEMESIS or (wrong and workload_of(one.f) != workload_of(wrong.invoked.f)):
             continue
         if one.type == "invoke":
             invoked[one.process] = one
-        elif not (wrong and by_store) or service_of(one.node) == service_of(wrong.node):
+        elif not (wrong and by_store) or service_of(one.node) == service_of(wrong.ended.node):
             yield Named(invoked.pop(one.process, one), one)
 
 
@@ -81,8 +81,9 @@ def turning_reads(value: Scalar, wrong: Named, operations: Sequence[Named]) -> l
     return []
 
 
-def answer_phrase(ended: Operation, value: Scalar) -> str:
-    """Return what a long answer has of `value`; ``""`` if it can be shown as it is."""
+def answer_phrase(ended: Operation, subject: Subject) -> str:
+    """Return what a long answer has of `subject`; ``""`` if it can be shown as it is."""
+    value = subject.value
     if ended.type != "ok":
         return ""
     if is_call(ended.value):
@@ -92,14 +93,17 @@ def answer_phrase(ended: Operation, value: Scalar) -> str:
             return ""
         call = call_words(plain_name(ended.f), ended.value)
         return f"{call} at {ended.node} returned {_part_with(value, result)}"
-    if plain_name(ended.f) != "txn" or not compact(ended.value).endswith("…"):
+    if not compact(ended.value).endswith("…"):
         return ""
+    if isinstance(ended.value, dict) and isinstance(events := ended.value.get("events"), list):
+        return f"{ended.f} at {ended.node} returned {_part_with(value, events)}"
     steps = [
-        f"{'append to' if one.is_write else 'read of'} {one.key}: "
-        + (f"({_part_with(value, one.values)})" if one.values[_ITEMS_SHOWN:] else str(one.values))
+        f"wrote {compact(one.values)}" if one.is_write else f"read {_part_with(value, one.values)}"
         for one in accesses(ended)
+        if one.key == subject.key
     ]
-    return f"ok {ended.f} at {ended.node}: {', '.join(steps)}" if 0 < len(steps) <= 8 else ""
+    start = f"ok {ended.f} at {ended.node}; of the key {subject.key} it "
+    return start + ", then ".join(steps) if steps else ""
 
 
 def _part_with(value: Scalar, answer: list[Any] | dict[Any, Any]) -> str:

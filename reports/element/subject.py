@@ -14,10 +14,11 @@ from workloads.recognisable import FOLLOWED, Scalar, scalars
 
 
 class Subject(NamedTuple):
-    """A `value`, and its name in a heading."""
+    """A `value`, its name in a heading, and the `key` of its register or list."""
 
     value: Scalar
     name: str
+    key: Any = None
 
 
 class Access(NamedTuple):
@@ -43,7 +44,7 @@ def subject_of(found: Mapping[str, Any], named: Sequence[Named]) -> Subject | No
         return next((Subject(one, compact(one)) for one in scalars(call[ARGS])), None)
     for key, value in _disputed([*pair[::-1], *(one for one in named if one not in pair)]):
         name = f"element {value}" if key is None else f"the value {value} of the key {key}"
-        return Subject(value, name)
+        return Subject(value, name, key)
     return next((Subject(key, f"the key {key}") for key in scalars(found.get("key"))), None)
 
 
@@ -57,23 +58,25 @@ def accesses(operation: Operation) -> list[Access]:
                 Access(key, [*scalars(old)], is_write=False),
                 Access(key, [*scalars(new)], is_write=True),
             ]
-        case f, [str(key), value] if f in ("read", "write", READ_BACK, SPARE_WRITE):
+        case f, [str(key), value, *_] if f in ("read", "write", READ_BACK, SPARE_WRITE):
             return [Access(key, [*scalars(value)], f in ("write", SPARE_WRITE))]
-        case "write", {"key": key, "value": value}:
-            return [Access(key, [*scalars(value)], is_write=True)]
         case "enqueue" | "dequeue" as f, value:
             return [Access(None, [*scalars(value)], f == "enqueue")]
     return []
 
 
+def _accesses_of(one: Named) -> list[Access]:
+    """In a counterexample of linearizability, only the invocation has the key."""
+    return accesses(one.ended) or [
+        access._replace(values=access.values or [*scalars(one.ended.value)])
+        for access in accesses(one.invoked)
+    ]
+
+
 def _disputed(named: Sequence[Named]) -> Iterator[tuple[Any, Scalar]]:
     """Yield keys and values: first those read twice, then those that a read lacks, then any."""
     operations = {id(one): one for one in named}.values()
-    done = [
-        (one, access)
-        for one in operations
-        for access in accesses(one.ended) or accesses(one.invoked)
-    ]
+    done = [(one, access) for one in operations for access in _accesses_of(one)]
     reads = [(one, access) for one, access in done if not access.is_write]
     dequeued = [value for _, read in reads if read.key is None for value in read.values]
     for key, values in [(None, dequeued), *((read.key, read.values) for _, read in reads)]:

@@ -63,7 +63,7 @@ def element_story(
     subject = subject_of(found, named)
     if subject is None:
         return _without_subject(found, named, at_ns, context)
-    value, wrong = subject.value, named[-1].ended if named else None
+    value, wrong = subject.value, named[-1] if named else None
     # No operation shows that a queue has lost an element.
     until_ns = NEVER if at_ns < 0 or found.get("invariant") == "lost" else at_ns
     operations = [*operations_like(wrong, context.history, by_store="store" in found)]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 import pytest
+from cheating_store import Store, run_store
 from system_runs import MS, crash, stored_run, write_activity, write_logs
 
 from cluster.worlds.activity import DiskCall, Message
@@ -12,7 +13,7 @@ from harness.history.operation import NEMESIS, Operation
 from harness.records.explanation import EXPLANATION_FILE, CrashStack, Explanation, Frame
 from reports.element.needle import Needle
 from reports.element.short_form import LINES_MAX, short_story
-from reports.findings import cards
+from reports.findings import Context, cards
 from reports.loading import read_run
 from reports.page import render
 
@@ -90,6 +91,7 @@ def test_overdue_work_has_its_episode_and_the_last_words_of_the_silent_node(tmp_
         ("write sync_begins fsync power_loss", "synced 2 ms later"),
         ("sync_begins write fsync power_loss", "not synced at the power loss at 0.104 s"),
         ("write", "not synced"),
+        ("write sync_begins fsync truncate", "synced 2 ms later; cut off the file at 0.104 s"),
     ],
 )
 def test_a_write_says_whether_it_was_synced(tmp_path, calls, fate):
@@ -161,3 +163,35 @@ def test_a_part_of_another_number_is_not_the_value(value, named, others):
     lines = Needle([value]).lines_in(b"\n".join([*others, *named]))
 
     assert [line.strip() for _, line in lines] == named
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("workload", "habit", "subject", "words"),
+    [
+        ("append", "twice", "the value 500001 of the key 1", "500001 is there 2 times"),
+        ("jobs", "forgets", "job 700001", "700001 is among them"),
+        ("queue", "twice", "element 300001", "ok enqueue 300001"),
+        ("register", "lags", "the value 400014 of the key r0", "ok read 400013"),
+        ("set", "twice", "element 200000", "ok add 200000"),
+        ("watch", "twice", "the value 600001 of the key watched1", "600001 is there 2 times"),
+    ],
+)
+def test_each_workload_names_a_recognisable_element(workload, habit, subject, words):
+    """Of a stale read it is the value that the read should have had."""
+    judgement, run = run_store(Store(habit), workload)
+    failed = next(one for one in judgement.verdicts.values() if one.valid is False)
+
+    card = cards(failed.evidence, Context(history=run.history, trace=[], system=True))[0]
+
+    assert card.subject == subject
+    assert words in " ".join(texts(card))
+
+
+@pytest.mark.parametrize("fields", [{"node": "n1"}, {"is_consequence": True}])
+def test_the_files_of_another_node_explain_no_exit(tmp_path, fields):
+    """Nor do they explain what follows from the exit."""
+    run = stored_run(tmp_path, [], crash(10, 20, "n2", "power"))
+    found = {"what": "n1 ended", "time_ns": 50 * MS, "unsynced": ["log"], **fields}
+
+    assert card_of(run, found).sentences == []
