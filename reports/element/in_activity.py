@@ -130,8 +130,7 @@ class _Fates:
             self._covered.update(writes)
         elif call.operation == "fsync":
             for step in self._unsynced & self._covered & writes.keys():
-                if not call.size or 0 <= writes[step] - call.offset < call.size:
-                    self._settle(step, f"synced {duration_phrase(call.at_ns - step.at_ns)} later")
+                self._settle(step, f"synced {duration_phrase(call.at_ns - step.at_ns)} later")
         elif call.operation in _REMOVALS:
             self._remove(writes, call)
             if moved := self._written.pop((call.node, call.source), None):
