@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from cluster.command_name import CALLED
-from harness.records.explanation import CrashStack, Frame, read_explanation
+from harness.records.explanation import EXPLANATION_FILE, CrashStack, Frame, read_explanation
 from harness.store import RunFolder
 from reports.wording import counted
 
@@ -20,20 +20,25 @@ def until_option(crash_ns: int) -> str:
 
 
 def crash_lines(run: RunFolder, only_at_us: Collection[int] | None = None) -> list[str]:
-    """Return the places of the last armed crashes, and the command that stops at the last."""
-    stacks = read_explanation(run.path).stacks
+    """Return the places of some armed crashes, and the command that stops at the last of them.
+
+    Those in the user's own code are preferred, and then the latest.
+    """
+    stacks = sorted(read_explanation(run.path).stacks, key=_is_in_own_code)
     if only_at_us is not None:
-        stacks = tuple(one for one in stacks if one.time_ns // 1000 in only_at_us)
+        stacks = [one for one in stacks if one.time_ns // 1000 in only_at_us]
     places = [*dict.fromkeys(map(_place, reversed(stacks)))]
     lines = [f"  crashed:   {place}" for place in reversed(places[:PLACES_MAX])]
     if more := len(places[PLACES_MAX:]):
-        lines.append(
-            f"             and {counted(more, 'earlier place')}; shrink shows which matter"
-        )
+        lines.append(f"             and {counted(more, 'more place')} in {EXPLANATION_FILE}")
     if stacks and stacks[-1].frames:
         options = f"{until_option(stacks[-1].time_ns)} --debug {stacks[-1].node}"
         lines.append(f"  debug:     {CALLED} replay {shlex.quote(str(run.path))} {options}")
     return lines
+
+
+def _is_in_own_code(stack: CrashStack) -> bool:
+    return any(one.is_own for one in stack.frames)
 
 
 def _place(stack: CrashStack) -> str:
