@@ -105,12 +105,11 @@ def picture_of_report(folder: Path) -> None:
     report = Path(shutil.copy(folder / "latest" / "report.html", folder))
     with open_browser() as browser:
         page = browser.page(report, width=WIDTH)
-        page.evaluate("REPRISE.view.focus(JSON.parse(data.textContent).findings[0].at_us)")
         page.settle()
         verdict, run, replicas = page.evaluate(EDGES)
         page.screenshot(folder / "page.png")
     whole = Image.open(folder / "page.png").convert("RGB")
-    head = whole.crop((0, verdict[0] - 16, WIDTH, verdict[1]))
+    head = whole.crop((0, verdict[0] - 8, WIDTH, verdict[1]))
     picture = whole.crop((0, run[0] - 16 - head.height, WIDTH, replicas[1] + 8))
     picture.paste(head)
     save(picture, "report.png")

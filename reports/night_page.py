@@ -238,7 +238,9 @@ def render_summary(view: NightView, index: Path, *, is_portable: bool = True) ->
         lines += [f"{'':<14}{line}" for line in below]
     if view.causes:
         lines.append(f"causes: {causes_phrase(view.causes)}")
-    for number, cause in enumerate(one for one in view.causes if not one.is_history):
+    # The line above counts the accepted causes, and the page has their details.
+    listed = [one for one in view.causes if not one.is_history and one.state != "accepted"]
+    for number, cause in enumerate(listed):
         if number == _DETAILED_MAX:
             lines.append("  the page has the details of these:")
         state = cause.state.upper() if cause.fails_night else cause.state

@@ -59,11 +59,12 @@ def story_chart(card: Card) -> StoryChart | None:
 
 def _before_a_long_wait(lines: Sequence[Line], at_us: int) -> list[int]:
     """Return the times up to the last event at a node, if a client saw the result much later."""
-    last_us = max((line.at_us for line in lines if line.sign not in _OF_CLIENTS), default=-1)
-    times_us = [line.at_us for line in lines if line.at_us <= last_us]
-    if not times_us:
+    at_nodes = [one for one in lines if one.sign not in _OF_CLIENTS and one.who != "nemesis"]
+    last_us = max((line.at_us for line in at_nodes), default=-1)
+    early = [line for line in lines if line.at_us <= last_us]
+    if not any(line.sign in _OF_CLIENTS for line in early):  # faults alone tell no story
         return []
-    span_us = last_us - min(times_us)
+    span_us = last_us - min(line.at_us for line in early)
     if at_us - last_us <= _LONG_WAIT * span_us:
         return []
     # An acknowledgement may follow that event closely.

@@ -43,7 +43,8 @@ def write_worlds_page(summaries: Sequence[Summary], places: Sequence[str]) -> st
     valid = merge_valid([one.valid for one, _ in pairs])
     verdict = verdict_word(valid)
     worst = next(part for part in parts if part.verdict == verdict)
-    passed = f"No violation with {', then '.join(places)}."
+    accepted = [group for one in summaries for group in one.accepted]
+    passed = f"No {'new ' if accepted else ''}violation with {', then '.join(places)}."
     page = render_template(
         "worlds.html",
         verdict=verdict,
@@ -51,7 +52,7 @@ def write_worlds_page(summaries: Sequence[Summary], places: Sequence[str]) -> st
         headline=passed if valid is True else f"With {worst.place}: {worst.reason}.",
         proved=guarantees(summaries) if valid is True else [],
         faults=faults_phrase(summaries),
-        accepted=[group for one in summaries for group in one.accepted],
+        accepted=accepted,
         parts=parts,
         worst=worst,
     )

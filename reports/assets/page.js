@@ -35,8 +35,8 @@ function addPanel(stage, view, title, legend, parts) {
   stage.append(section);
   const draw = (pen) => {
     if (view.story) drawMoments(pen, view.story.events.map((event) => event.at_us), pen.colour.faint, 1);
-    parts.draw(pen);
     if (view.story) drawMoments(pen, [view.story.at_us], pen.colour.invalid, 4);
+    parts.draw(pen);
   };
   return new Panel(view, { canvas, ...parts, draw });
 }

@@ -490,7 +490,7 @@ function operationsPanel(operations, bands, drawn) {
             const name = operations.fs[operations.f[row]];
             const ink = nemesis ? colour.ink : colour.card;
             const texts = [`${name} ${operations.texts[row] || ""}`, name];
-            texts.some((text) => drawText(pen, text, from, y + 7, end - from - 4, ink, "11px " + pen.sans));
+            texts.some((text) => drawText(pen, text, from, y + 7, Math.min(end, pen.width) - from - 4, ink, "11px " + pen.sans));
           }
         }
       });

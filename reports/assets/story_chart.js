@@ -32,17 +32,20 @@ function storyPanel(view) {
 }
 
 // The words of an event stand on the side of its dot that has more room.
-function drawStoryRow(pen, events, y) {
+function drawStoryRow(pen, all, y) {
   const { context, colour } = pen;
   context.fillStyle = colour.grid;
   context.fillRect(GUTTER, y + STORY_ROW / 2, pen.width, 1);
   context.font = "11.5px " + pen.sans;
   let taken = GUTTER;
+  // The dot of the violation covers its neighbours, which must not take the room for its words.
+  const violation = all.findLast((event) => event.here);
+  const events = all.filter((event) => !violation || event === violation || Math.abs(pen.x(event.at_us) - pen.x(violation.at_us)) > 5);
   events.forEach((event, place) => {
     const x = pen.x(event.at_us);
     const before = x - taken;
     const after = (events[place + 1] ? pen.x(events[place + 1].at_us) : pen.width) - x;
-    const text = shortened(context, event.text, Math.max(before, after) - 22);
+    const text = shortened(context, event.text, Math.max(before, after) - 16);
     const { width } = context.measureText(text);
     const left = after >= before ? x + 8 : x - 8 - width;
     context.fillStyle = colour.card;
