@@ -12,7 +12,7 @@ from typing import Any, Final
 from cluster.systems.placeholders import NAMES
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.extras import fetch_for_scenario
-from commands.campaign.project.systems import absolute_paths, load_system, load_system_of
+from commands.campaign.project.systems import absolute_paths, load_system, load_system_of, name_of
 from commands.campaign.repeating.system import SystemRepeating
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say, prepare_images
@@ -114,7 +114,7 @@ class SystemUnderTest(Subject):
         system = Path(scenario.system).stem
         if system == "system":  # the usual name of the file says nothing
             with suppress(UserMistake):  # an edit during a search must not lose its failure
-                system = load_system_of(scenario).name or system
+                system = name_of(load_system_of(scenario))
         return scenario.name or folder_name(f"{workloads}-{system}")
 
     def describe_nodes(self, scenario: Scenario) -> str:

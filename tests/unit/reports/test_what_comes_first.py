@@ -12,6 +12,7 @@ import msgspec
 import pytest
 
 from cluster.systems.etcd import Etcd
+from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems import went_through
 from commands.cli.output import print_summary, print_worlds
 from commands.cli.progress import progress
@@ -203,3 +204,10 @@ def test_a_narrow_terminal_keeps_the_numbers_of_the_progress(columns: int, monke
 
     assert re.search(r"42/100.*seeds.*0:00:\d\d", terminal.getvalue())
     assert "…" not in terminal.getvalue()
+
+
+def test_the_folder_of_a_run_has_the_name_of_its_system() -> None:
+    """The name of the file ``system.py`` would say nothing."""
+    file = str(Path(__file__).parents[3] / "examples/applications/outbox/system.py")
+
+    assert subject_of(file).run_name(Scenario(workload="jobs", system=file)) == "jobs-shop"
