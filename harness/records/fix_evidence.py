@@ -1,0 +1,62 @@
+"""Whether a run that has passed speaks for its program. Pure.
+
+Nights ask this before they call a cause fixed, and `bisect` before it calls a commit good. A run
+also passes if the faults of the cause never struck, or if nothing evaluated the rule that it broke.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final, Literal
+
+from cluster.telling_line import without_particulars
+from harness.checkers.run.assertions import Assertions
+from harness.checkers.run.crash_facts import has_struck_alike, struck_kinds
+from harness.checkers.signature import Cause
+from harness.checkers.stored_traits import stored_traits
+from harness.run_result import RunResult
+
+Lack = Literal["its rule was not evaluated", "its faults did not strike"]
+NO_RULE: Final = "its rule was not evaluated"
+NO_FAULTS: Final = "its faults did not strike"
+_FIRST_FACT: Final = re.compile(r"\{(\w+)")
+
+
+def missing_evidence(
+    cause: Cause, failed: RunResult, passed: RunResult, *, has_exact_faults: bool
+) -> Lack | None:
+    """Return why the run that has `passed` says nothing about `cause`; None if it does.
+
+    `failed` is the reproducer of `cause`. A run that repeats its exact faults needs all of them,
+    with their crash points. Random faults differ from seed to seed, which the rate of the cause
+    allows for, so one of the same kind is enough.
+    """
+    if not _was_evaluated(cause, failed, passed):
+        return NO_RULE
+    if has_exact_faults:
+        return None if has_struck_alike(passed.facts, failed.facts) else NO_FAULTS
+    kinds = struck_kinds(failed.facts)
+    return NO_FAULTS if kinds and kinds.isdisjoint(struck_kinds(passed.facts)) else None
+
+
+def _was_evaluated(cause: Cause, failed: RunResult, passed: RunResult) -> bool:
+    """The tick of a rule names the fact that counts its evaluations."""
+    if cause.checker == Assertions.name and _has_reached(failed, cause):
+        return _has_reached(passed, cause)
+    checker: Mapping[str, Any] = failed.checkers.get(cause.checker, {})
+    ticks = stored_traits(cause.checker, checker).ticks
+    own = [tick for tick in ticks if tick.invariant == cause.anomaly]
+    counters = [found[1] for tick in own or ticks if (found := _FIRST_FACT.match(tick.evidence))]
+    if counted := [name for name in counters if failed.facts.get(name)]:
+        return any(map(passed.facts.get, counted))
+    if own:  # it has failed without a count, so it only has to exist
+        return all(name in passed.facts for name in counters)
+    return not checker.get("user_defined") or cause.checker in passed.checkers
+
+
+def _has_reached(run: RunResult, assertion: Cause) -> bool:
+    return any(
+        count and assertion.anomaly in (message, without_particulars(message, run.nodes))
+        for message, count in run.facts.get("assertions_reached", {}).items()
+    )

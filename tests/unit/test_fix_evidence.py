@@ -1,0 +1,42 @@
+"""Which runs that have passed speak for a program."""
+
+from harness.checkers.signature import Cause
+from harness.checkers.stored_traits import as_stored
+from harness.checkers.traits import Tick, Traits
+from harness.records.fix_evidence import NO_FAULTS, NO_RULE, missing_evidence
+from harness.run_result import RunResult
+
+TICKS = tuple(Tick(rule, f"{{{rule}:call}}", invariant=rule) for rule in ("paid", "listed"))
+SHOP = {"shop": {"traits": as_stored(Traits(ticks=TICKS))}}
+FACTS = {"paid": 3, "listed": 9, "kills": 1, "disk_crashes": 1}
+
+
+def run(facts, checkers=SHOP) -> RunResult:
+    return RunResult.of({"facts": facts, "checkers": checkers})
+
+
+def lack(*, exact=True, **changes):
+    passed = run(FACTS | changes)
+    return missing_evidence(Cause("shop", "paid"), run(FACTS), passed, has_exact_faults=exact)
+
+
+def test_only_the_rule_of_the_cause_must_be_evaluated() -> None:
+    """Another rule of the same promise neither helps nor hinders."""
+    assert lack(listed=0) is None
+    assert lack(paid=0) == NO_RULE
+
+
+def test_exact_faults_need_their_crash_point_and_random_ones_their_kind() -> None:
+    """A kill that missed its crash point does not repeat the failure."""
+    assert lack(disk_crashes=0) == NO_FAULTS
+    assert lack(disk_crashes=0, exact=False) is None
+    assert lack(kills=0, faults={"pause": 1}, exact=False) == NO_FAULTS
+
+
+def test_a_removed_checker_and_an_assertion_that_was_not_reached_prove_nothing() -> None:
+    """Neither has a tick of its own."""
+    failed = run({"assertions_reached": {"sorted": 1}}, {"mine": {"user_defined": True}})
+    passed = run({"assertions_reached": {"sorted": 0, "other": 1}}, {})
+    for cause in (Cause("mine", "violation"), Cause("assertions", "sorted")):
+        assert missing_evidence(cause, failed, passed, has_exact_faults=True) == NO_RULE
+        assert missing_evidence(cause, failed, failed, has_exact_faults=True) is None
