@@ -44,6 +44,7 @@ def _shown(stack: CrashStack) -> Stack:
 
 
 def _frame_text(frame: Frame) -> str:
-    place = f"{frame.file}:{frame.line}" if frame.line else frame.file
+    file = "/".join(frame.file.split("/")[-2:])  # a whole path would push the line out of sight
+    place = f"{file}:{frame.line}" if frame.line else file
     text = f"in {frame.function} ({place})" if place else f"in {frame.function}"
     return f"{text}: {frame.source.strip()}" if frame.source else text
