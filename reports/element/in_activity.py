@@ -104,6 +104,8 @@ def _sent(
 
 
 def _text(data: bytes, record: Message | DiskCall) -> str:
+    if inflated(record.data) != record.data:  # no mask has seen what is inside
+        return f"{record.size:,} compressed bytes"
     parts = _READABLE.findall(_LENGTHS_OF_REDIS.sub(b"", data))
     text = " ".join(" · ".join(part.decode() for part in parts).split())
     return text + "…" * (len(record.data) < record.size) if text else f"{record.size:,} bytes"

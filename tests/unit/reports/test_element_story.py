@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import zlib
+
 import msgspec
 import pytest
 from cheating_store import Store, run_store
@@ -105,6 +107,14 @@ def test_a_write_says_whether_it_was_synced(tmp_path, calls, fate):
     write_activity(run, records)
 
     assert f"wrote to wal: 700134; {fate}" in texts(card_of(run))
+
+
+def test_compressed_data_is_searched_but_not_quoted(tmp_path):
+    """A secret in it has passed the mask."""
+    run, data = stored_run(tmp_path, LOSS), zlib.compress(b"hunter2 700134")
+    write_activity(run, [Message(102 * MS, "n1", "n2", 1, len(data), data, MS)])
+
+    assert f"sent to n2: {len(data)} compressed bytes" in texts(card_of(run))
 
 
 def test_a_flood_of_lines_is_counted_and_hides_no_other_line(tmp_path):
