@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.trace import Applied, Event, Fault, Started, Stopped, WorkLost
+from harness.checkers.finding import Finding
 from harness.checkers.finding_order import FindingKind, alike, summary
 from harness.checkers.invariant_names import name_of, named_finding
 from harness.checkers.run.circumstances import (
@@ -230,17 +231,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     what, *sentences = named_finding(str(found.get("what", "no description"))).split("\n")
     if found.get("summary"):
         what, sentences = summary(found), [what.split(";", 1)[0].rstrip(":")]
-    # The findings of earlier releases do not say which files can explain them. Only history and
-    # trace tell that, so `harness.checkers.old_findings` cannot add it.
-    lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
-    files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
-    zeros = found.get(ZEROS, [])
-    if found.is_consequence and not element.subject and not found.get("node"):
-        files, zeros = [], []  # the card of its cause has those that matter
-    elif element.subject or found.get("node"):
-        nodes = {line.who for line in lines if line.sign == "work_lost"}
-        nodes = nodes if element.subject else {found["node"]}
-        files, zeros = (_of_nodes(paths, nodes, context.trace) for paths in (files, zeros))
+    files, zeros = _lost_files(found, crashes, element, lines, context.trace)
     unsynced = unsynced_sentence(files, mounted=not context.simulated)
     if zeros:
         sentences.append(f"Before this, {zeros_phrase(zeros)}.")
@@ -276,6 +267,28 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         unsynced=files,
         zeros=zeros,
     )
+
+
+def _lost_files(
+    found: Finding,
+    crashes: Sequence[Event],
+    element: ElementStory,
+    lines: Sequence[Line],
+    trace: Sequence[Event],
+) -> tuple[list[str], list[str]]:
+    """Return the files of the nodes in the story that lost changes, and those with zeros."""
+    # The findings of earlier releases do not say which files can explain them. Only history and
+    # trace tell that, so `harness.checkers.old_findings` cannot add it.
+    lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
+    files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
+    zeros = found.get(ZEROS, [])
+    if found.is_consequence and not element.subject and not found.get("node"):
+        files, zeros = [], []  # the card of its cause has those that matter
+    elif element.subject or found.get("node"):
+        nodes = {line.who for line in lines if line.sign == "work_lost"}
+        nodes = nodes if element.subject else {found["node"]}
+        files, zeros = (_of_nodes(paths, nodes, trace) for paths in (files, zeros))
+    return files, zeros
 
 
 def _of_nodes(paths: Sequence[str], nodes: set[str], trace: Sequence[Event]) -> list[str]:

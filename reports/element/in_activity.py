@@ -108,7 +108,8 @@ def _text(data: bytes, record: Message | DiskCall) -> str:
         return f"{record.size:,} compressed bytes"
     parts = _READABLE.findall(_LENGTHS_OF_REDIS.sub(b"", data))
     text = " ".join(" · ".join(part.decode() for part in parts).split())
-    return text + "…" * (len(record.data) < record.size) if text else f"{record.size:,} bytes"
+    rest = "…" if len(record.data) < record.size else ""
+    return text + rest if text else f"{record.size:,} bytes"
 
 
 class _Fates:

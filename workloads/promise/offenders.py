@@ -27,7 +27,9 @@ def offending_values(error: AssertionError, writes: Iterable[Call[Any]]) -> list
 
     A small number counts only as a member of a collection: elsewhere it may be a count or a sum.
     """
-    written = Counter(one for call in writes for one in {*scalars([call.args, call.result])})
+    written = Counter(
+        one for call in writes for one in dict.fromkeys(scalars([call.args, call.result]))
+    )
     by_text = {str(value): value for value in written}
     words = [*re.findall(r"[\w@-]+(?:\.[\w@-]+)*", str(error)), *re.findall(r"\d+", str(error))]
     said = [by_text[word] for word in words if word in by_text]
