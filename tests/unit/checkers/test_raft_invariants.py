@@ -218,7 +218,8 @@ def test_a_durable_committed_entry_that_is_gone_is_invalid():
     verdict = judged(builder)
     assert invariants(verdict) == ["persistence"]
     assert verdict.evidence[0]["crash_point"] == "wal.after_fsync"
-    assert "wal.after_fsync" in verdict.evidence[0]["what"]
+    assert verdict.evidence[0]["crash_point"] == "wal.after_fsync"
+    assert "wal.after_fsync" not in verdict.evidence[0]["what"]
 
 
 def test_an_entry_that_was_never_durable_may_be_gone():

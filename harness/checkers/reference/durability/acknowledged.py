@@ -289,7 +289,7 @@ class _TraceCheck:
             finding(
                 self._checker,
                 invariant,
-                what + self._crashes.words(event.node, event),
+                what,
                 event,
                 crash_point=self._crashes.of(event.node),
                 **fields,

@@ -426,7 +426,7 @@ class RaftInvariants:
             finding(
                 self.name,
                 invariant,
-                f"{invariant}: {what}{self._crashes.words(event.node, event)}",
+                f"{invariant}: {what}",
                 event,
                 crash_point=self._crashes.of(event.node),
                 **fields,

@@ -122,10 +122,7 @@ class Agreement:
     ) -> dict[str, Any]:
         invariant, text = _HASH_EVENTS[type(event)]
         others = [node for node in others if node != event.node] or ["before"]
-        what = (
-            f"{event.node} {text.format(index=event.index)} than {', '.join(others)}"
-            f"{crashes.words(event.node, event)}"
-        )
+        what = f"{event.node} {text.format(index=event.index)} than {', '.join(others)}"
         return finding(
             self.name,
             invariant,

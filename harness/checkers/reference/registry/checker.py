@@ -409,6 +409,8 @@ class _RunCheck:
                 f"the registration of {self._writer_text(event)} at epoch {event.epoch_entry} "
                 f"over a row at epoch {event.epoch_row}; it should have {right}"
             )
+        if isinstance(event, Applied) and replica.is_replay(event):  # so it fails to start
+            what += self._crashes.words(event.node, event)
         self._violation(
             "replay-changes-nothing" if equal_epoch else "no-unexpected-halt", what, event
         )
@@ -493,7 +495,7 @@ class _RunCheck:
             finding(
                 self._checker,
                 invariant,
-                what + self._crashes.words(node, event),
+                what,
                 event,
                 crash_point=self._crashes.of(node),
                 **fields,

@@ -276,9 +276,7 @@ class _RunCheck:
         if node:
             fields["node"] = node
             fields["crash_point"] = self._crashes.of(node)
-        self._evidence.append(
-            finding(self._checker, invariant, what + self._crashes.words(node), event, **fields)
-        )
+        self._evidence.append(finding(self._checker, invariant, what, event, **fields))
 
 
 def _last_writes(log: GroupLog, applied: int) -> dict[str, int]:
