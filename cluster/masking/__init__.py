@@ -1,10 +1,12 @@
 """Keeps secrets out of what a run stores, see docs/secrets.md.
 
-=============  =============================================================================
-`recognition`  which values are passwords, and which are plainly harmless
-`mask`         finds them in text and bytes, however they are spelt
-`in_force`     the masks of the run under way, for the code that reads a program's output
-=============  =============================================================================
+====================  ======================================================================
+`recognition`         which values are passwords, and which are plainly harmless
+`standard_variables`  the harmless variables of shells, tools and CI runners
+`variables`           which values of a shell or of a file of variables are masked
+`mask`                finds them in text and bytes, however they are spelt
+`in_force`            the masks of the run under way, for the code that reads output
+====================  ======================================================================
 
 Output is masked where it is read, before it is shortened and becomes an event or a finding. So a
 stored run and its replay have the same causes. Programs write their logs and disks themselves;

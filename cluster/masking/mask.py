@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 from base64 import b64encode
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
@@ -23,9 +24,15 @@ _ORDINARY = re.compile(
 _BEFORE_A_PASSWORD = re.compile(
     rb"""(?:(?:(?i:pass(?:word|wd)?|pwd?|secret)|_TOKEN|_KEY|_AUTH)\\?["']? ?[=:] ?"""
     rb"""|(?i:password(?: is)?|requirepass|masterauth|-pass|-secret|-token| -a)["',]* +"""
+    rb"""|:(?=[^\s:@]{1,16}@(?:tcp|unix)\()|(?:mysql|mariadb)[^\n;|&]{,100}? -p"""
     rb"""|://[^\s:/@]*:(?=[^\s/]+@)|AUTH(?:\r\n\$\d+\r\n\w+)?\r\n\$\d+\r\n)\\?["']?"""
 )
+_HINTS = (b"pass", b"pw", b"secret", b"token", b"_key", b"auth", b" -a", b" -p", b"@")
+"""That pattern is slow, and matches only in text that has one of these."""
 _CONTEXT_BYTES = 128
+_PIECE_BYTES = 8
+_SEARCHES_MAX = 16
+"""So many searches for one spelling each take about as long as one for the pieces of all."""
 
 
 class Secrets(NamedTuple):
@@ -38,6 +45,11 @@ class Secrets(NamedTuple):
     def mask(self) -> Mask:
         """Return the mask of both."""
         return Mask([*self.passwords, *self.values])
+
+    def joined(self, other: Secrets) -> Secrets:
+        """Return these secrets and the `other` ones."""
+        pairs = zip(self, other, strict=True)
+        return Secrets(*(tuple(sorted({*own, *more})) for own, more in pairs))
 
 
 def is_ordinary(secret: str) -> bool:
@@ -54,10 +66,10 @@ class Mask:
     def __init__(self, secrets: Iterable[str]) -> None:
         given = sorted({one for one in secrets if one.strip()})
         self._ordinary = [_encoded(one) for one in given if is_ordinary(one)]
-        self._spellings = sorted(
-            {spelling for one in given if not is_ordinary(one) for spelling in _spellings(one)}
-        )
-        self.reach_bytes = max(map(len, self._spellings), default=0) + _CONTEXT_BYTES
+        spellings = {form for one in given if not is_ordinary(one) for form in _spellings(one)}
+        self._search = _Search(spellings)
+        self.is_empty = not given
+        self.reach_bytes = max(map(len, spellings), default=0) + _CONTEXT_BYTES
         """So many bytes on both sides of a place decide whether it is masked."""
 
     def text(self, text: str) -> str:
@@ -77,8 +89,9 @@ class Mask:
 
     def spans(self, data: bytes) -> list[tuple[int, int]]:
         """Return where secrets begin and end, in order; those that overlap are joined."""
-        found = [span for spelling in self._spellings for span in _places(spelling, data)]
-        if present := [one for one in self._ordinary if one in data]:
+        found = [span for one in self._search.present_in(data) for span in _places(one, data)]
+        present = [one for one in self._ordinary if one in data]
+        if present and _may_name_a_password(data):
             found += [
                 (start, start + len(one))
                 for start in (before.end() for before in _BEFORE_A_PASSWORD.finditer(data))
@@ -92,6 +105,39 @@ class Mask:
             else:
                 joined.append((start, end))
         return joined
+
+
+class _Search:
+    """Looks for many spellings at once, since a shell may have hundreds and a log is long.
+
+    The data is cut into pieces of eight bytes. A long spelling covers a whole piece wherever it
+    stands, so it is searched for only if one of its own pieces is among them.
+    """
+
+    def __init__(self, spellings: set[bytes]) -> None:
+        long = {one for one in spellings if len(one) >= 2 * _PIECE_BYTES - 1}
+        indexed = long if len(long) > _SEARCHES_MAX else set()
+        self._others = spellings - indexed
+        self._by_piece: dict[int, list[bytes]] = {}
+        for one in indexed:
+            for start in range(_PIECE_BYTES):
+                piece = int.from_bytes(one[start : start + _PIECE_BYTES], sys.byteorder)
+                self._by_piece.setdefault(piece, []).append(one)
+        self._pieces = frozenset(self._by_piece)
+
+    def present_in(self, data: bytes) -> list[bytes]:
+        """Return the spellings that `data` contains."""
+        possible = self._others
+        if self._pieces:
+            pieces = memoryview(data)[: len(data) - len(data) % _PIECE_BYTES].cast("Q")
+            shared = self._pieces.intersection(pieces)
+            possible = possible.union(*(self._by_piece[piece] for piece in shared))
+        return [one for one in possible if one in data]
+
+
+def _may_name_a_password(data: bytes) -> bool:
+    lower = data.lower()
+    return any(hint in lower for hint in _HINTS)
 
 
 def _places(spelling: bytes, data: bytes) -> Iterator[tuple[int, int]]:

@@ -29,6 +29,14 @@ _NAMED = re.compile(
     r"""(?:"([^"]+)"|'([^']+)'|([^\s"'&;,]+))""",
     re.IGNORECASE,
 )
+_IN_A_GO_DSN = re.compile(r"(?<![\w.-])[\w.-]+:(?!//)(\S+)@(?:(?:tcp[46]?|unix)\(|/\w)")
+"""As in ``user:password@tcp(db:3306)/shop``."""
+_AFTER_AN_OPTION = re.compile(
+    r"\b(?:(?:mysql|mariadb)[\w-]*(?: [^;|&\n]*?)? -p|(?:redis|valkey)-cli(?: [^;|&\n]*?)? -a +)"
+    r"""(?:"([^"]+)"|'([^']+)'|([^\s"'&;|]+))"""
+)
+_GENERATED_MIN = 12
+_MIXED = re.compile(r"\d[A-Za-z]+\d|[A-Za-z]\d+[A-Za-z]|[a-z][A-Z]{2}|[A-Z]{3}[a-z]|[A-Za-z]\d{4}")
 _REFERENCE = re.compile(r"\$(?:[({].*|[A-Z_]+|\d)|/[a-z]+/.*")
 """A variable that a shell fills in, or the file in which the password stands."""
 
@@ -37,6 +45,21 @@ def is_harmless(name: str, value: str) -> bool:
     """Return whether `value` is a number or a plain word, and its `name` suggests no secret."""
     is_plain = _NUMBER.fullmatch(value) or _WORD.fullmatch(value)
     return not value or (bool(is_plain) and not _SUGGESTS_A_SECRET.search(name))
+
+
+def suggests_a_secret(name: str) -> bool:
+    """Return whether a variable of this name may hold a secret, however plain its value is."""
+    return bool(_SUGGESTS_A_SECRET.search(name))
+
+
+def is_generated(value: str) -> bool:
+    """Return whether `value` is so long and mixed that no file has it by chance."""
+    return len(value) >= _GENERATED_MIN and " " not in value and bool(_MIXED.search(value))
+
+
+def keys_in(value: str) -> list[str]:
+    """Return the parts that a program may show alone: a line of a key, the token of a header."""
+    return [*filter(is_generated, {*_KEY.findall(value), *re.findall(r"[\w+-]{16,}", value)})]
 
 
 def is_key(name: str, value: str) -> bool:
@@ -48,7 +71,8 @@ def passwords_of(variables: Mapping[str, str], command: Iterable[str] = ()) -> l
     """Return the passwords in the variables and the command of a program."""
     found = [value for name, value in variables.items() if _NAMES_A_PASSWORD.search(name)]
     words = [*command]
-    for text in (*variables.values(), *words, shlex.join(words)):
+    line = shlex.join(words).replace(" '-p", " -p'")  # the quotes belong to the password
+    for text in (*variables.values(), *words, line):
         found += _passwords_in(text)
     return [one for one in found if one and not _REFERENCE.fullmatch(one)]
 
@@ -61,6 +85,6 @@ def passwords_of_file(text: str) -> list[str]:
 
 
 def _passwords_in(text: str) -> Iterator[str]:
-    for pattern in (_IN_A_URL, _NAMED):
+    for pattern in (_IN_A_URL, _IN_A_GO_DSN, _NAMED, _AFTER_AN_OPTION):
         for password in map("".join, pattern.findall(text)):
             yield from (password, unquote(password))

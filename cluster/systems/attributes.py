@@ -71,6 +71,7 @@ _ATTRIBUTES: Mapping[str, Rule] = {
     ),
     "maintenance": (_list_of(lambda one: isinstance(one, str)), "a list of methods of the client"),
     "shares_data": (_list_of(lambda one: isinstance(one, str)), "a list of workloads"),
+    "keep_variables": (_list_of(lambda one: isinstance(one, str)), "a list of names"),
     "workloads": (_list_of(_is_text), "a list of files"),
     "promises": _TEXTS,
     "version": _COMMAND,

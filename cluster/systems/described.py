@@ -81,6 +81,7 @@ class Description(ServiceDescription, frozen=True, kw_only=True):
     draws: dict[str, list[_Value]] = {}
     maintenance: list[str] | None = None
     shares_data: list[str] = []
+    keep_variables: list[str] = []
     workloads: list[str] = []
     promises: dict[str, str] = {}
     source: str = ""
@@ -201,6 +202,7 @@ def described(text: str, path: Path, *, only_client: bool = False) -> type[Syste
     fields |= {"name": found.name or path.stem, "options": found.options}
     same = ("sizes", "draws", "shares_data", "workloads", "timeout_s", "failover_timeout_s")
     fields |= {field: getattr(found, field) for field in same}
+    fields["keep_variables"] = found.keep_variables
     fields["promises"] = fields.get("promises", {}) | found.promises
     fields["source"] = found.source or fields.get("source", "")
     if found.faults is not None:

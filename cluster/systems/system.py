@@ -245,6 +245,8 @@ class System(Service):
     """
     shares_data: Sequence[str] = ()
     """Workloads whose methods use the keys or the table of another; a search runs them alone."""
+    keep_variables: Sequence[str] = ()
+    """Variables whose values are no secrets, so that a run may store and show them."""
     workloads: Sequence[str] = ()
     """Files with workloads, relative to the system's file, which the default search runs too."""
     promises: Mapping[str, str] = {}

@@ -13,11 +13,11 @@ import stat
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
-from cluster.masking.in_force import lift, put_in_force
+from cluster.masking.in_force import lift, mask_error, put_in_force
 from cluster.masking.mask import Mask, Secrets, is_ordinary
 from cluster.worlds.linux.programs import module_path
 from cluster.worlds.linux.sparse_files import copy_file, data_blocks
@@ -27,15 +27,18 @@ _HEAD_BYTES = 8192
 """A file is binary if it has a zero among so many first bytes."""
 _SETTLE_S = 0.5
 """Time for the nodes of a killed harness to end."""
+OF_A_RUN = ("*.log", "nodes")
+"""Patterns for the files and folders that nodes and clients write themselves."""
 
 
 class RunSecrets:
     """The secrets of the run in `folder`. They are masked in what is read, until `close`."""
 
-    def __init__(self, folder: Path, *, is_guarded: bool) -> None:
+    def __init__(self, folder: Path, *, is_guarded: bool, places: Sequence[str] = OF_A_RUN) -> None:
         """If it `is_guarded`, another process masks the folder should this one be killed."""
         self._known = Secrets()
         self._folder, self._is_guarded = folder, is_guarded
+        self._places = places
         self._guard: subprocess.Popen[bytes] | None = None
 
     @property
@@ -45,8 +48,7 @@ class RunSecrets:
 
     def add(self, secrets: Secrets) -> Mask | None:
         """Mask these too. Return the mask of all secrets, if one of these is new."""
-        pairs = zip(self._known, secrets, strict=True)
-        known = Secrets(*(tuple(sorted({*old, *new})) for old, new in pairs))
+        known = self._known.joined(secrets)
         if known == self._known:
             return None
         self._known = known
@@ -58,7 +60,7 @@ class RunSecrets:
     def close(self) -> None:
         """Mask the folder. If that is interrupted, the guard completes it."""
         lift(self)
-        mask_folder(self._folder, self._known)
+        mask_folder(self._folder, self._known, self._places)
         if self._guard is not None:
             self._guard.kill()
             self._guard.communicate()
@@ -66,7 +68,7 @@ class RunSecrets:
 
     def _tell_guard(self) -> None:
         self._guard = self._guard or subprocess.Popen(
-            [sys.executable, "-P", "-m", __name__, self._folder],
+            [sys.executable, "-P", "-m", __name__, self._folder, *self._places],
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
@@ -78,21 +80,34 @@ class RunSecrets:
         self._guard.stdin.flush()
 
 
-def mask_folder(run: Path, secrets: Secrets) -> None:
-    """Mask what nodes and clients have written in the folder `run`."""
+@contextmanager
+def masking(folder: Path, secrets: Secrets, places: Sequence[str]) -> Iterator[RunSecrets]:
+    """Mask what the block reads and raises, and after it these `places` in `folder`."""
+    with closing(RunSecrets(folder, is_guarded=bool(places), places=places)) as known:
+        known.add(secrets)
+        try:
+            yield known
+        except BaseException as error:
+            mask_error(error)
+            raise
+
+
+def mask_folder(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN) -> None:
+    """Mask what programs have written at these `places` in the folder `run`."""
     if not any(secrets):
         return
     of_text = secrets.mask()
     # Stars may break a checksum of the evidence, which only a real password is worth.
     of_binary = Mask(one for one in secrets.passwords if not is_ordinary(one))
-    for file in (*run.glob("*.log"), *_files_below(run / "nodes")):
+    tops = [top for pattern in places for top in run.glob(pattern) if not top.is_symlink()]
+    for file in (*tops, *(file for top in tops for file in _files_below(top))):
         with suppress(FileNotFoundError, PermissionError):  # another user's cannot be uploaded
             if stat.S_ISREG(file.lstat().st_mode) and file.name != TIMES:
-                is_log = run in file.parents[:3]
+                is_log = file in tops or file.parent.parent == run / "nodes"
                 _mask_file(file, of_text, of_text if is_log else of_binary)
 
 
-def mask_abandoned(run: Path, secrets: Secrets) -> None:
+def mask_abandoned(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN) -> None:
     """Mask the folder of a run that was killed, and remove its copies of the host's files."""
     from cluster.worlds.images.node_files import remove_unchanged  # noqa: PLC0415 - a guard starts fast
 
@@ -100,7 +115,7 @@ def mask_abandoned(run: Path, secrets: Secrets) -> None:
         shutil.rmtree(copies, ignore_errors=True)
         with suppress(OSError):  # a node that is still ending may write; the mask covers the rest
             remove_unchanged(str(copies.with_name("files")))
-    mask_folder(run, secrets)
+    mask_folder(run, secrets, places)
 
 
 def _files_below(top: Path) -> Iterator[Path]:
@@ -112,7 +127,7 @@ def _files_below(top: Path) -> Iterator[Path]:
 def _mask_file(file: Path, of_text: Mask, of_binary: Mask) -> None:
     with file.open("rb") as opened:
         mask = of_binary if b"\0" in opened.read(_HEAD_BYTES) else of_text
-        spans = [*spans_in(opened.fileno(), mask)]
+        spans = [] if mask.is_empty else [*spans_in(opened.fileno(), mask)]
     if not spans:
         return
     if file.stat().st_nlink > 1:  # its other name may be that of the user's original
@@ -139,4 +154,4 @@ def spans_in(descriptor: int, mask: Mask) -> Iterator[tuple[int, int]]:
 if __name__ == "__main__":
     *_, newest = sys.stdin  # it ends with the harness
     time.sleep(_SETTLE_S)
-    mask_abandoned(Path(sys.argv[1]), Secrets(*json.loads(newest)))
+    mask_abandoned(Path(sys.argv[1]), Secrets(*json.loads(newest)), sys.argv[2:])

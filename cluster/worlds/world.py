@@ -392,6 +392,9 @@ class Programs(Protocol):
     def log_end(self, node: str) -> int:
         """Return the size of a node's log."""
 
+    def find_log_line(self, node: str, since: int, pattern: str) -> tuple[str, int]:
+        """Like `log_lines`, but return only the first line that matches `pattern`, or ``""``."""
+
     def log_lines(self, node: str, since: int) -> tuple[list[str], int]:
         """Return the whole lines of a node's log from the byte `since` on, and where they end."""
 

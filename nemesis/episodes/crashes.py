@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from typing import Any, Final, cast
 
@@ -128,5 +127,5 @@ class Crashes:
         return line and f"log line {line[:200]!r}"
 
     def _new_line(self, node: str, pattern: str, positions: dict[str, int]) -> str:
-        lines, positions[node] = self._world.log_lines(node, positions[node])
-        return next((line for line in lines if re.search(pattern, line[:1000])), "")
+        line, positions[node] = self._world.find_log_line(node, positions[node], pattern)
+        return line

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from cluster.masking.mask import Secrets, is_ordinary
 from cluster.masking.recognition import is_harmless, is_key, passwords_of, passwords_of_file
+from cluster.masking.variables import is_public
 from cluster.systems.compose.deployment import Container, Taken
 from cluster.systems.compose.keys import SETTINGS, Keys
 from cluster.systems.compose.logins import login_of
@@ -57,7 +58,8 @@ def sorted_out(
     def is_stored(name: str, value: str) -> bool:
         if name in (*listed, *CHOOSE_SERVICES, PROJECT_NAME):
             return True
-        return is_harmless(name, value) and (value not in passwords or is_ordinary(value))
+        is_plain = is_harmless(name, value) or is_public(name, value)
+        return is_plain and (value not in passwords or is_ordinary(value))
 
     filled = {name: value for name, value in around.dot_env.items() if name in around.names} | shell
     taken = [

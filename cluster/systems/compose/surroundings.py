@@ -145,17 +145,25 @@ class Surroundings:
         return [os.path.expanduser(filled)] if filled else []  # noqa: PTH111 - never raises
 
     def _variables_in(self, file: Path) -> dict[str, str]:
-        found: dict[str, str] = {}
-        for name, sign, literal, quoted, bare in _ASSIGNMENT.findall(text_of(file)):
-            text = bare or re.sub(r'\\([nrt$"\\])', lambda at: _ESCAPES.get(at[1], at[1]), quoted)
-            if sign:
-                # Names are stored, and what follows a dollar may be the rest of a password.
-                self.names.update(one for one in _NAMED.findall(text) if one in os.environ)
-                known = {**self.dot_env, **found, **os.environ}
-                found[name] = literal.replace("\\'", "'") or filled_in(text, known)
-            elif name in os.environ:
-                self.names.add(name)
-        return found
+        return variables_in(file, self.dot_env, self.names)
+
+
+def variables_in(file: Path, earlier: Mapping[str, str], taken: set[str]) -> dict[str, str]:
+    """Return the variables of a file such as ``.env``, which may use `earlier` ones.
+
+    The names of those that it takes from the shell are added to `taken`.
+    """
+    found: dict[str, str] = {}
+    for name, sign, literal, quoted, bare in _ASSIGNMENT.findall(text_of(file)):
+        text = bare or re.sub(r'\\([nrt$"\\])', lambda at: _ESCAPES.get(at[1], at[1]), quoted)
+        if sign:
+            # Names are stored, and what follows a dollar may be the rest of a password.
+            taken.update(one for one in _NAMED.findall(text) if one in os.environ)
+            known = {**earlier, **found, **os.environ}
+            found[name] = literal.replace("\\'", "'") or filled_in(text, known)
+        elif name in os.environ:
+            taken.add(name)
+    return found
 
 
 def name_copy(path: Path, project: str) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import shlex
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -28,6 +29,7 @@ MATCHES_MAX = 20
 FAILED_STARTS_MAX = 3
 DAMAGED_START_NS = 5_000_000_000
 """How long a run waits for a node whose files were damaged."""
+_SEARCHED_CHARACTERS = 1000
 LOG_READ_BYTES = 1 << 18
 """How much of the end of a log is read at one look."""
 
@@ -175,13 +177,28 @@ class NodeSlot:
 
     def log_lines(self, since: int) -> tuple[list[str], int]:
         """Return the newest whole lines of the log after the byte `since`, and where they end."""
+        text, end = self._log_text(since)
+        return masked(text).splitlines(), end
+
+    def find_log_line(self, since: int, pattern: str, *, unmasked: bool) -> tuple[str, int]:
+        """Return the first of those lines that matches `pattern`, and where they all end.
+
+        A pattern that was learned from a log has its stars; a user's needs the `unmasked` line.
+        """
+        text, end = self._log_text(since)
+        shown = masked(text)
+        lines = shown.splitlines() + (text.splitlines() if unmasked and text != shown else [])
+        found = (line for line in lines if re.search(pattern, line[:_SEARCHED_CHARACTERS]))
+        return masked(next(found, "")), end
+
+    def _log_text(self, since: int) -> tuple[str, int]:
         end = self.log_end()
         if end <= since:
-            return [], since
+            return "", since
         with self.host.log.open("rb") as log:
             since = log.seek(max(since, end - LOG_READ_BYTES))
             text, newline, _ = log.read(end - since).rpartition(b"\n")
-        return masked(text.decode(errors="replace")).splitlines(), since + len(text + newline)
+        return text.decode(errors="replace"), since + len(text + newline)
 
     def expect_assertions(self) -> str:
         """Return the file for the assertions of the next process, as that sees it."""

@@ -16,8 +16,8 @@ import msgspec
 
 from cluster.masking.in_force import masked
 from cluster.masking.mask import Secrets
-from cluster.masking.recognition import passwords_of
 from cluster.node_names import OWN
+from cluster.systems.secrets_around import secrets_of_start
 from cluster.systems.services import services_of
 from cluster.systems.system import Node, Service, System
 from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost, ZerosLeft
@@ -161,7 +161,7 @@ class NodeProcesses(WallTimeline):
             command = command_of(service, slot.node)
             environment = dict(service.environment(slot.node))
             if slot.container is None:  # those of a container are known from its compose file
-                self._mask(Secrets(tuple(passwords_of(environment, command))))
+                self._mask(secrets_of_start(self.system, command, environment))
             slot.keep_command(command, environment)
             note_command(self.system, command, environment.values())
             # A kill would take what Python has printed into its buffer. A launcher may read that

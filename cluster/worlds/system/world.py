@@ -19,11 +19,12 @@ from typing import Any, BinaryIO
 import msgspec
 
 from cluster.ledger import LedgerPart, LedgerRecord
-from cluster.masking.in_force import mask_error
+from cluster.masking.in_force import mask_error, masked
 from cluster.masking.mask import Secrets
 from cluster.node_names import OWN, by_service, first_service, service_of
 from cluster.requests import CrashOrder
-from cluster.systems.compose.deployment import containers_of, secrets_of
+from cluster.systems.compose.deployment import containers_of
+from cluster.systems.secrets_around import secrets_of_system
 from cluster.systems.services import client_nodes, methods_of_stores, services_of, stores_of
 from cluster.systems.system import System, changes_members
 from cluster.trace import Fault, Stopped
@@ -93,6 +94,8 @@ class SystemWorld(Recovery):
         self.signals = RunSignals()
         self.has_silent_power_losses = False
         """Whether peers get no end of their connections; set it before `up`."""
+        self.awaits_unmasked_lines = False
+        """Whether `find_log_line` also sees what stars hide."""
         self.program = ""
         """What the program says about its version."""
         self.service_programs: dict[str, str] = {}
@@ -113,6 +116,9 @@ class SystemWorld(Recovery):
     def _mask(self, secrets: Secrets) -> None:
         self._secrets.add(secrets)
 
+    def _first_secrets(self) -> Secrets:
+        return secrets_of_system(self.system)
+
     def _close(self) -> None:
         with closing(self._hosts):
             if self._ended_s is not None and self._has_clients:  # they may outlast `down`
@@ -132,12 +138,14 @@ class SystemWorld(Recovery):
 
     async def up(self) -> None:
         """See `World`. Prepares every node, starts it and waits until it is ready."""
-        self._mask(secrets_of(self.system))
+        self._mask(self._first_secrets())
         await self._hosts.open()
-        self.program = await asyncio.to_thread(program_versions, self.system, self._hosts.version)
+        program = await asyncio.to_thread(program_versions, self.system, self._hosts.version)
+        self.program = masked(program)
         if services_of(self.system):
             ask = partial(service_versions, self.system, self._hosts.version)
-            self.service_programs = await asyncio.to_thread(ask)
+            programs = await asyncio.to_thread(ask)
+            self.service_programs = {name: masked(text) for name, text in programs.items()}
         self._make_nodes()
         if self.has_silent_power_losses:
             self._silence_power_losses()
@@ -315,6 +323,10 @@ class SystemWorld(Recovery):
     def log_end(self, node: str) -> int:
         """See `Programs`."""
         return self._slots[node].log_end()
+
+    def find_log_line(self, node: str, since: int, pattern: str) -> tuple[str, int]:
+        """See `Programs`."""
+        return self._slots[node].find_log_line(since, pattern, unmasked=self.awaits_unmasked_lines)
 
     def log_lines(self, node: str, since: int) -> tuple[list[str], int]:
         """See `Programs`."""

@@ -15,6 +15,8 @@ from typing import Final
 
 import msgspec
 
+from cluster.systems.secrets_around import secrets_around
+from cluster.worlds.masked_folder import masking
 from commands.campaign.bisect.clone import Clone, own_environment
 from commands.campaign.bisect.commit_runs import ANSWER_FILE, Request, run_commit
 from commands.campaign.bisect.rules import Runs, TestedCommit, mark_of
@@ -78,11 +80,14 @@ class CommitTester(msgspec.Struct, frozen=True, kw_only=True):
         exit_code = self._call([sys.executable, "-P", "-c", code], log)
         if not answer.exists():
             return Runs(error=f"its runs ended with exit code {exit_code}")
-        return msgspec.json.decode(answer.read_bytes(), type=Runs)
+        runs = msgspec.json.decode(answer.read_bytes(), type=Runs)
+        mask = secrets_around(self.original).mask()
+        return msgspec.structs.replace(runs, error=mask.text(runs.error))
 
     def _call(self, command: Sequence[str], log: Path) -> int:
         """Run `command` and return its exit code. Raises OutOfTime."""
         with (
+            masking(log.parent, secrets_around(self.original), [log.name]),
             log.open("ab") as output,
             subprocess.Popen(
                 command,

@@ -7,6 +7,7 @@ import re
 from collections.abc import Hashable, Sequence
 
 from cluster.ledger import legible
+from cluster.masking.in_force import masked
 from cluster.worlds.disks.crash_images.losses import CrashState, image_of, needs_zeros
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.recording.operations import SHIFTS, SYNCS, UNSEEN, Operation
@@ -189,7 +190,7 @@ class Stories:
         operation = self._operations[index]
         words = operation.words
         if operation.kind == "output":
-            printed = self._disk.printed(operation).decode(errors="replace").strip()
+            printed = masked(self._disk.printed(operation).decode(errors="replace")).strip()
             text = legible(" / ".join(printed.splitlines()))
             text = text if len(text) <= _OUTPUT_SHOWN else f"{text[:_OUTPUT_SHOWN]}..."
             words = f'output "{text}"'

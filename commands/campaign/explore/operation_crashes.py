@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 
 from cluster.ledger import legible
+from cluster.systems.secrets_around import secrets_of_system
 from cluster.systems.system import System
 from cluster.worlds.disks.crash_images.image_files import opened_disk, write_image
 from cluster.worlds.disks.crash_images.losses import CrashState, image_of
@@ -27,6 +28,7 @@ from cluster.worlds.disks.recording.operations import UNSEEN, Recording
 from cluster.worlds.disks.recording.source_lines import SourceLines
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from cluster.worlds.masked_folder import OF_A_RUN, masking
 from cluster.worlds.real_time.blocking_work import BlockingWork
 from cluster.worlds.system.client_programs import end_clients
 from cluster.worlds.world import DiskCrash
@@ -157,7 +159,7 @@ def explore_system(
         loop.wait_for(hosts.open())
         undo.callback(end_clients, system)
         end_s = time.monotonic() + bounds.budget_s
-        node = SingleNode(system, hosts.hosts["n1"], load=load)
+        node = SingleNode(system, hosts.hosts["n1"], load=load, secrets=secrets)
         undo.callback((folder / "recording").unlink, missing_ok=True)
         recorded = loop.wait_for(node.record(folder / "recording"))
         disk = undo.enter_context(
@@ -174,7 +176,8 @@ def explore_system(
         exploring = _Exploring(CheckedStates(disk, check), recorded, bounds, load=load)
         return exploring.explore(end_s, folder / "findings", progress)
 
-    return BlockingWork().carry_out(work)
+    with masking(folder, secrets_of_system(system), (*OF_A_RUN, "findings")) as secrets:
+        return BlockingWork().carry_out(work)
 
 
 class _Exploring:

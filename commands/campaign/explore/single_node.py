@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from cluster.backtraces import Crash
+from cluster.systems.secrets_around import secrets_of_start
 from cluster.systems.system import Node, System
 from cluster.telling_line import is_error, signed_message, without_particulars
 from cluster.worlds.disks.crash_images.image_files import write_image
@@ -24,6 +25,7 @@ from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.host import IsolatedHost
 from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.log_tail import failure_in, log_tail
+from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
 from cluster.worlds.system.programs import command_of, find_program
@@ -68,7 +70,10 @@ def start_failure(name: str, nodes: int, problem: str, log: str) -> Exception:
 class SingleNode:
     """A host on which the system runs alone. With `load` it has run before, and gets writes."""
 
-    def __init__(self, system: System, host: IsolatedHost, *, load: bool) -> None:
+    def __init__(
+        self, system: System, host: IsolatedHost, *, load: bool, secrets: RunSecrets
+    ) -> None:
+        self._secrets = secrets
         self._system, self._host, self._load = system, host, load
         self._thread = CallThread()
         self._node = Node(
@@ -186,6 +191,7 @@ class SingleNode:
         self._log_start = log.stat().st_size if log.exists() else 0
         command = command_of(self._system, self._node)
         environment = {**self._system.environment(self._node)}
+        self._secrets.add(secrets_of_start(self._system, command, environment))
         if tracebacks is not None:
             path = environment.get("PYTHONPATH", os.environ.get("PYTHONPATH", ""))
             environment |= python_environment(str(tracebacks), path)

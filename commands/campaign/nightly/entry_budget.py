@@ -8,6 +8,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
+from cluster.masking.in_force import masked
 from commands.campaign.nightly.entry import ERROR_FILE, EntryOutput, run_entry
 from commands.campaign.nightly.processes import (
     ENDING_GRACE_S,
@@ -79,4 +80,4 @@ def run_within_budget(
         ) + (f" ({times})" if times else "")
         return Outcome(state="late", wall_s=wall_s, runs=runs, words=words)
     words = error.read_text(encoding="utf-8") if error.exists() else exited
-    return Outcome(state="failed", wall_s=wall_s, runs=runs, words=words)
+    return Outcome(state="failed", wall_s=wall_s, runs=runs, words=masked(words))

@@ -11,6 +11,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from cluster.systems.secrets_around import secrets_around
+from cluster.worlds.masked_folder import masking
 from commands.campaign.extras import fetch_plotting
 from commands.campaign.nightly.causes import study_causes, try_known_causes
 from commands.campaign.nightly.entry import LOG_FILE, EntryOutput
@@ -45,7 +47,12 @@ def run_night(
     start_time = now.strftime(START_FORMAT)
     inputs = inputs_of(plan, store)
     night = open_night(store, plan.name, plan.text, int(now.timestamp()), start_time, inputs=inputs)
-    with night.writing() as journal, output.progress("nightly", len(plan.steps)) as bar:
+    secrets = secrets_around(Path(plan.steps[0].folder))
+    with (
+        night.writing() as journal,
+        masking(night.path, secrets, ("shrink.txt", "steps/*/*.txt")),
+        output.progress("nightly", len(plan.steps)) as bar,
+    ):
         if plan.build:
             (night.path / "build.txt").write_text(built.output, encoding="utf-8")
         if built.failure:

@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from cluster.systems.secrets_around import secrets_around
 from commands.campaign.project.keeping import Used, project_of
 from harness.records.night_evidence import Commit, digest
 from harness.records.night_plan import NightPlan, Step
@@ -89,7 +90,7 @@ def build(command: str, folder: Path) -> Build:
                     os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
         log.seek(0)
-        output = log.read().decode(errors="replace")
+        output = secrets_around(folder).mask().text(log.read().decode(errors="replace"))
     if process.returncode == 0:
         return Build(output)
     last = [f"  {line}" for line in output.splitlines()[-_LINES_SHOWN:]]

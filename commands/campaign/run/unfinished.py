@@ -5,7 +5,8 @@ from __future__ import annotations
 from contextlib import suppress
 
 from cluster.systems.catalogue import registered_systems
-from cluster.systems.compose.deployment import deployment_in, secrets_of
+from cluster.systems.compose.deployment import deployment_in
+from cluster.systems.secrets_around import secrets_of_system
 from cluster.systems.services import own_nodes
 from cluster.worlds.masked_folder import mask_abandoned
 from commands.campaign.project.keeping import Used
@@ -33,7 +34,7 @@ def store_unfinished(
     what = cut_words("; ".join(filter(None, [times, _waiting_for(folder)])), is_first=is_first)
     is_named = is_file(scenario.system) or scenario.system in registered_systems()
     kind = load_system_of(scenario) if is_named else None
-    mask_abandoned(folder.path, secrets_of(kind))
+    mask_abandoned(folder.path, secrets_of_system(kind))
     system = name_of(kind) if kind else ""
     nodes = own_nodes(kind, scenario.nodes) if kind else node_names(scenario.nodes)
     run = Run(nodes=nodes, history=[], trace=[], options={}, final_state={})

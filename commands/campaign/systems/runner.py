@@ -22,6 +22,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.masking.mask import Secrets
 from cluster.systems.compose.deployment import Deployment, containers_of
 from cluster.systems.compose.loading import use_only
 from cluster.systems.optional_libraries import forbid_fetching
@@ -60,6 +61,7 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     project: Sequence[str] = ()
     """See `commands.campaign.project.extensions.add_project`."""
     deployment: Deployment | None = None
+    secrets: Secrets = Secrets()
     folder: str
     environment: Mapping[str, str]
 
@@ -96,6 +98,7 @@ def _observe(task: Task) -> Observed:
         name=scenario.world,
         first_versions=first_versions(system, scenario),
     )
+    world.given_secrets = task.secrets
 
     methods: list[str] = []
 

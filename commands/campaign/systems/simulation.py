@@ -15,7 +15,9 @@ from typing import Any
 
 import msgspec
 
+from cluster.masking.mask import Secrets
 from cluster.systems.compose.deployment import containers_of, deployment_in
+from cluster.systems.secrets_around import secrets_of_system
 from cluster.systems.services import all_nodes
 from cluster.worlds.activity import ACTIVITY
 from cluster.worlds.disks.mounted.backing import Losable
@@ -64,7 +66,7 @@ from harness.checkers.traits import Traits
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
 from harness.history.journal import Journal
-from harness.scenario import Scenario, dump_scenario
+from harness.scenario import STORY_RULES, Scenario, dump_scenario
 from harness.store import RunFolder
 from harness.user_imports import importable_beside
 
@@ -157,12 +159,16 @@ def _simulate(
     moves = () if deployment else moves  # containers see no path of this machine
     with world_errors():
         images = images_for(containers_of(system))
+    masks_files = scenario.rules >= STORY_RULES
+    mask = secrets_of_system(system).mask()
     task = runner.Task(
         deployment=deployment,
+        # No guest sees the shell, so a replay in another one is the same.
+        secrets=secrets_of_system(system, with_shell=False) if masks_files else Secrets(),
         scenario=scenario,
         recorded=recorded or {},
         load=load,
-        versions=versions,
+        versions={command: mask.text(text) for command, text in versions.items()},
         files=registered_files(),
         project=project_folders(),
         folder=str(Path.cwd()),

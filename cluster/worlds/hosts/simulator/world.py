@@ -16,6 +16,7 @@ from typing import Any, BinaryIO
 
 from cluster.masking.in_force import put_in_force
 from cluster.masking.mask import Secrets
+from cluster.systems.compose.deployment import secrets_of
 from cluster.trace import Event, Fault, Started
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed
@@ -82,6 +83,7 @@ class SimulatedWorld(SystemWorld):
     """Its hosts are `SimulatedHosts`."""
 
     _new_loop = _CollectingLoop
+    given_secrets = Secrets()
     _no_leader: tuple[list[str], int, int] = ([], 0, 0)
     """The nodes that last had no leader, the messages until then, and how long that holds."""
     _client_writes: Sequence[Write] = ()
@@ -131,6 +133,10 @@ class SimulatedWorld(SystemWorld):
         """The supervisor masks the files: it stores them even if this runner never ends."""
         if any(secrets) and (mask := SUPERVISOR.secrets.add(secrets)):
             put_in_force(self, mask)
+
+    def _first_secrets(self) -> Secrets:
+        """Reading a file here would change the run, so the others come with the task."""
+        return secrets_of(self.system).joined(self.given_secrets)
 
     def _file_for_client(self) -> Path:
         return Path(file_of(CLIENTS))

@@ -3,6 +3,7 @@
 ==============  ====================================================================================
 `request`       checks what the user asks for
 `steps`         starts the commands or functions prepare, run and check
+`step_secrets`  what is masked in their commands and their output
 `late_imports`  finds what libraries import only when they are used
 `workplace`     the folder in which one worker runs them
 `first_run`     the run without a crash, and what it tells about the steps

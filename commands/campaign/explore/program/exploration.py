@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from cluster.ledger import legible
+from cluster.masking.in_force import masked
 from cluster.worlds.disks.crash_images.image_files import opened_disk
 from cluster.worlds.disks.crash_images.losses import CrashState
 from cluster.worlds.disks.crash_images.replayed_disk import UNSYNCED_MAX, ReplayedDisk
@@ -40,6 +41,7 @@ from commands.campaign.explore.program.accepted import (
     one_for_each_entry,
 )
 from commands.campaign.explore.program.first_run import TRACED, FirstRun
+from commands.campaign.explore.program.step_secrets import without_values
 from commands.campaign.explore.program.steps import Steps, words_for
 from commands.campaign.explore.program.trials import Trial, Trials
 from commands.campaign.explore.program.workers import Workers
@@ -491,8 +493,8 @@ class Explorer:
             only_kills=request.only_kills,
             unknown=[*dict.fromkeys(result.unknown)],
             left_out=[*dict.fromkeys(result.left_out)],
-            steps={name: words_for(step) for name, step in steps.items() if step},
-            command=request.command,
+            steps={name: masked(words_for(step)) for name, step in steps.items() if step},
+            command=masked(request.command),
             wall_s=round(time.monotonic() - self._began_s, 2),
             run=str(self._folder),
         )
@@ -502,9 +504,9 @@ class Explorer:
         step = steps.run if cause.kind == NO_RECOVERY else steps.check
         return StoredCause(
             cause=cause,
-            check=words_for(step),
+            check=without_values(step) if isinstance(step, str) else words_for(step),
             check_is="command" if isinstance(step, str) else "function",
             folder=str(Path.cwd()),
             place=self._place,
-            command=self._request.command,
+            command=masked(self._request.command),
         )

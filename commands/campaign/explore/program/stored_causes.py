@@ -15,7 +15,9 @@ from pathlib import Path
 import msgspec
 
 from cluster.telling_line import telling_line
+from cluster.worlds.masked_folder import masking
 from commands.campaign.explore.program.first_run import HANG_MIN_S
+from commands.campaign.explore.program.step_secrets import secrets_of_steps, with_values
 from commands.campaign.explore.program.steps import Step, Steps, words_for
 from commands.campaign.explore.program.trials import Trials
 from commands.campaign.explore.program.workers import Workers
@@ -79,7 +81,7 @@ def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]
     with tempfile.TemporaryDirectory() as scratch:
         Path(scratch, "kept").touch()  # `Trials` removes empty folders around its own
         trials = Trials(steps, new_place(stored.place), Path(scratch, "unused"), ext4=True)
-        with Workers(trials, 1) as workers:
+        with masking(folder, secrets_of_steps(steps), ()), Workers(trials, 1) as workers:
             how = (limit_s, stored.cause.kind != NO_RECOVERY)
             ending: Ending = workers.ask(Trials.check_kept, folder, *how)
             if ending.symptom and (folder / UNDAMAGED / "data").is_dir():
@@ -122,7 +124,7 @@ def _files_in(step: Step) -> list[str]:
 
 def _check_in(copy: ProgramCopy, stored: StoredCause) -> Step:
     """Go to the folder in which the check of this copy runs, and return the check."""
-    check, here = stored.check, Path(stored.folder)
+    check, here = with_values(stored.check), Path(stored.folder)
     if copy.is_moved and copy.project and copy.root:
         original = Path(copy.project.root)
         here = copy.root / os.path.relpath(here, original)

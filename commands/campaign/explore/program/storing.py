@@ -6,12 +6,19 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.worlds.masked_folder import masking
 from commands.campaign.explore.program.exploration import Explorer, Request
+from commands.campaign.explore.program.step_secrets import secrets_of_steps
 from commands.campaign.run.progress import ShowProgress
 from commands.campaign.run.store_check import check_store
 from commands.campaign.run.timestamps import start_time_now
-from harness.records.crash_causes import Exploration
+from harness.records.crash_causes import UNDAMAGED, Exploration
 from harness.store import Store, folder_name, write_atomically
+
+_WRITTEN_BY_STEPS = (
+    *("cause-*/data", "cause-*/beside", "cause-*/output"),
+    *(f"cause-*/{UNDAMAGED}", "scratch"),
+)
 
 
 def explore_and_store(request: Request, store: Path, progress: ShowProgress) -> Exploration:
@@ -19,7 +26,11 @@ def explore_and_store(request: Request, store: Path, progress: ShowProgress) -> 
     check_store(store)
     folder = Store(store).new_folder(folder_name(f"explore-{request.name}"), start_time_now())
     explorer = Explorer(request, folder)
-    with explorer.workers, progress("crash states", 0) as bar:
+    with (
+        masking(folder, secrets_of_steps(request.steps), _WRITTEN_BY_STEPS),
+        explorer.workers,
+        progress("crash states", 0) as bar,
+    ):
         exploration = explorer.explore(bar.at)
         # Imported this late, because every module makes each fork of a check slower.
         from reports.crash_page import render_crash_page  # noqa: PLC0415

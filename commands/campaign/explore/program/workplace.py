@@ -23,6 +23,7 @@ import msgspec
 
 from cluster.backtraces import crash_behind
 from cluster.ledger import legible
+from cluster.masking.in_force import masked
 from cluster.telling_line import signed_message, telling_line, without_particulars
 from cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
 from cluster.worlds.disks.crash_images.losses import Image
@@ -315,7 +316,7 @@ class Workplace:
         """Return the end of the log, with a path that is the same in every exploration."""
         size = os.fstat(self._log).st_size
         text = os.pread(self._log, _LOG_BYTES, max(0, size - _LOG_BYTES)).decode(errors="replace")
-        return text.replace(self.data, "{data}")
+        return masked(text.replace(self.data, "{data}"))
 
 
 @contextmanager

@@ -1,0 +1,102 @@
+"""Collects the secrets that a program may get from the shell and from files of variables."""
+
+from __future__ import annotations
+
+import inspect
+import os
+import re
+import sys
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from cluster.masking.mask import Secrets
+from cluster.masking.recognition import passwords_of
+from cluster.masking.variables import secrets_among
+from cluster.systems.compose.deployment import deployment_in, secrets_of
+from cluster.systems.compose.surroundings import text_of, variables_in
+
+FILES_OF_VARIABLES = (".env*", "*.env")
+_SAMPLES = (".example", ".sample", ".template", ".dist")
+_HOOKS = ("prepare", "ready", "setup", "after_start", "repair", "remove_member", "add_member")
+
+
+def secrets_around(
+    folder: Path | None = None,
+    written: str = "",
+    *,
+    kept: Collection[str] = (),
+    with_shell: bool = True,
+) -> Secrets:
+    """Return the secrets of the shell, and of the files of variables here and in `folder`.
+
+    `written` is the user's description of the program, which is stored and may name further files.
+    The variables `kept` are no secrets.
+    """
+    folders = {Path.cwd(), (folder or Path()).absolute()}
+    words = {*re.findall(r"[\w.:/@+-]+", written)}
+    variables = [*os.environ.items()] if with_shell else []
+    for file in _files_of_variables(folders, words):
+        variables += variables_in(file, {}, set()).items()
+    in_paths = {part for path in (*folders, Path(sys.prefix)) for part in path.parts}
+    listed = {value for name, value in variables if name in kept}
+    others = [(name, value) for name, value in variables if value not in listed]
+    return secrets_among(others, words | in_paths)
+
+
+def secrets_of_system(system: object, *, with_shell: bool = True) -> Secrets:
+    """Return all that is known to be secret before a system, or its class, starts a node."""
+    kept = [*(getattr(system, "keep_variables", None) or ())]
+    if deployment := deployment_in(system):
+        # Its files are sorted out already, but its clients have the whole shell.
+        kept += [*deployment.variables, *deployment.settings.get("keep_variables", ())]
+        shown = {one.value for one in deployment.taken if one.is_stored} | {*deployment.containers}
+        shell = [pair for pair in os.environ.items() if with_shell and pair[0] not in kept]
+        return secrets_of(system).joined(secrets_among(shell, shown))
+    around = secrets_around(*_source_of(system), kept=kept, with_shell=with_shell)
+    return around.joined(Secrets(tuple(_described_passwords(system))))
+
+
+def secrets_of_start(
+    system: object, command: Sequence[str], environment: Mapping[str, str]
+) -> Secrets:
+    """Return the passwords in the command and the variables with which a node starts."""
+    kept = getattr(system, "keep_variables", None) or ()
+    variables = {**os.environ, **environment}
+    listed = {name: variables[name] for name in kept if name in variables}
+    found = {*passwords_of(environment, command)} - {*listed.values(), *passwords_of(listed)}
+    return Secrets(tuple(sorted(found)))
+
+
+def _source_of(system: object) -> tuple[Path | None, str]:
+    """Return the folder of a system's file, and what is written in that file."""
+    if isinstance(here := getattr(system, "here", None), Path):
+        return here, " ".join(map(repr, _descriptions(system)))
+    with suppress(TypeError, OSError):  # a class without a file
+        file = Path(inspect.getfile(system if isinstance(system, type) else type(system)))
+        return file.parent, text_of(file)
+    return None, ""
+
+
+def _descriptions(system: object) -> list[object]:
+    """Return the tables of a system in TOML."""
+    services = getattr(system, "services", None)
+    further = services.values() if isinstance(services, Mapping) else ()
+    return [table for one in (system, *further) if (table := getattr(one, "description", None))]
+
+
+def _described_passwords(system: object) -> Iterator[str]:
+    for table in _descriptions(system):
+        yield from passwords_of(getattr(table, "login", {}), getattr(table, "client", ()))
+        for hook in _HOOKS:
+            for command in getattr(table, hook, ()):
+                yield from passwords_of({}, command)
+
+
+def _files_of_variables(folders: Collection[Path], words: Collection[str]) -> set[Path]:
+    # What follows ``{here}`` looks like an absolute path.
+    named = [way for word in words if ".env" in word for way in (word, word.lstrip("/"))]
+    found = {folder / way for folder in folders for way in named}
+    for pattern in FILES_OF_VARIABLES:
+        found.update(*(folder.glob(pattern) for folder in folders))
+    return {file for file in filter(os.path.isfile, found) if file.suffix not in _SAMPLES}

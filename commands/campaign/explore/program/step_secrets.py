@@ -1,0 +1,46 @@
+"""The secrets of an exploration, and how a check that has one in its command is stored."""
+
+from __future__ import annotations
+
+import os
+import re
+
+from cluster.masking.in_force import masked
+from cluster.masking.mask import STARS, Secrets
+from cluster.masking.recognition import passwords_of
+from cluster.masking.variables import is_public
+from cluster.systems.secrets_around import secrets_around
+from commands.campaign.explore.program.steps import Steps
+from harness.errors import UserMistake
+
+_REFERENCE = re.compile(r"\{variable:([^{}]+)\}")
+
+
+def secrets_of_steps(steps: Steps) -> Secrets:
+    """Return the secrets that the steps inherit, and the passwords in their commands."""
+    commands = [one for one in (steps.prepare, steps.run, steps.check) if isinstance(one, str)]
+    return secrets_around().joined(Secrets(tuple(passwords_of({}, commands))))
+
+
+def without_values(command: str) -> str:
+    """Return `command` with the name of each secret that the shell has filled in.
+
+    With stars, a replay could not run it.
+    """
+    names = {
+        value: name
+        for name, value in os.environ.items()
+        if value in command and masked(value) == STARS and not is_public(name, value)
+    }
+    if not names or masked(command) == command:
+        return command
+    longest_first = "|".join(map(re.escape, sorted(names, key=len, reverse=True)))
+    return re.sub(longest_first, lambda value: f"{{variable:{names[value[0]]}}}", command)
+
+
+def with_values(command: str) -> str:
+    """Undo `without_values` with today's shell. Raises UserMistake."""
+    for name in _REFERENCE.findall(command):
+        if name not in os.environ:
+            raise UserMistake(f"the check needs ${name}, whose value was not stored; set it")
+    return _REFERENCE.sub(lambda reference: os.environ[reference[1]], command)
