@@ -32,7 +32,9 @@ _NAMED = re.compile(
 _IN_A_GO_DSN = re.compile(r"(?<![\w.-])[\w.-]+:(?!//)(\S+)@(?:(?:tcp[46]?|unix)\(|/\w)")
 """As in ``user:password@tcp(db:3306)/shop``."""
 _AFTER_AN_OPTION = re.compile(
-    r"\b(?:(?:mysql|mariadb)[\w-]*(?: [^;|&\n]*?)? -p|(?:redis|valkey)-cli(?: [^;|&\n]*?)? -a +)"
+    r"(?:(?<![\w/=-])|(?<=bin/))"
+    r"(?:(?:mysql|mariadb)(?:-?(?:admin|dump|check|import|sh))?(?: [^;|&\n]*?)? -p"
+    r"|(?:redis|valkey)-cli(?: [^;|&\n]*?)? -a +)"
     r"""(?:"([^"]+)"|'([^']+)'|([^\s"'&;|]+))"""
 )
 _GENERATED_MIN = 12

@@ -60,7 +60,9 @@ def secrets_among(variables: Iterable[tuple[str, str]], shown: Collection[str] =
             passwords.add(value)
         elif not is_ordinary(value):
             values.add(value)
-    return Secrets(tuple(sorted(passwords)), tuple(sorted(values - passwords)))
+    # A throwaway password is often the project's name, which is in each path and traceback.
+    names = {one for one in passwords | values if one in shown and is_harmless("", one)}
+    return Secrets(tuple(sorted(passwords - names)), tuple(sorted(values - passwords - names)))
 
 
 def _is_setting(name: str, value: str) -> bool:

@@ -34,7 +34,7 @@ def secrets_around(
     The variables `kept` are no secrets.
     """
     folders = {Path.cwd(), (folder or Path()).absolute()}
-    words = {*re.findall(r"[\w.:/@+-]+", written)}
+    words = {*re.findall(r"[\w.:/@+-]+", written), *re.findall(r"\w+", written)}
     variables = [*os.environ.items()] if with_shell else []
     for file in _files_of_variables(folders, words):
         variables += variables_in(file, {}, set()).items()

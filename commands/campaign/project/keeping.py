@@ -12,13 +12,14 @@ from typing import Final
 
 import msgspec
 
+from cluster.masking.mask import Secrets
 from cluster.systems.compose.deployment import Deployment
 from cluster.systems.compose.record import record_of
 from cluster.systems.compose.settings import python_client
 from commands.campaign.project.extensions import extension_files
 from commands.campaign.project.files import hash_of, is_readable
 from commands.campaign.project.modes import restore_modes
-from commands.campaign.project.private_files import private_among
+from commands.campaign.project.private_files import keys_of, private_among
 from commands.campaign.project.references import References
 from commands.campaign.project.systems import is_file
 from harness.records.project import COPIES, Project, has_project, read_project, write_project
@@ -37,6 +38,8 @@ class Used(msgspec.Struct, frozen=True, kw_only=True):
     opened: Sequence[str] = ()
     """The files that a simulation saw executed or opened."""
     deployment: Deployment | None = None
+    secrets: Secrets = Secrets()
+    """A file that has one of their keys is not copied; a build may have put it there."""
 
 
 def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool) -> None:
@@ -89,6 +92,8 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
     files = [one for one in found.files if _belongs(one, main) and not one.is_relative_to(run)]
     root = Path(os.path.commonpath([file.parent for file in (main, *files)]))
 
+    private = private_among(sorted({*files} - {main}), used.deployment, keys_of(used.secrets, main))
+
     def relative(path: Path) -> str:
         return path.relative_to(root).as_posix()
 
@@ -97,7 +102,7 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
         place=_place(root),
         main=relative(main),
         files={relative(file): hash_of(file) for file in sorted({main, *files})},
-        private=[*map(relative, private_among(sorted({*files} - {main}), used.deployment))],
+        private=[*map(relative, private)],
         executable=[relative(file) for file in sorted({main, *files}) if os.access(file, os.X_OK)],
         extensions={name: relative(file) for name, file in extensions.items() if file in files},
         python_path=[relative(one) for one in found.python_path_used if one.is_relative_to(root)],

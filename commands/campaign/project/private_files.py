@@ -8,13 +8,14 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from cluster.masking.mask import Mask, is_ordinary
+from cluster.masking.mask import Mask, Secrets, is_ordinary
+from cluster.masking.recognition import is_generated
 from cluster.systems.compose.deployment import Deployment
 from cluster.systems.compose.surroundings import text_of
+from cluster.systems.secrets_around import FILES_OF_VARIABLES
 from cluster.worlds.masked_folder import spans_in
 from commands.campaign.project.files import hash_of
 
-_OF_VARIABLES: Final = (".env*", "*.env")
 _OF_KEYS: Final = (
     *(".netrc", ".pgpass", ".npmrc", ".pypirc", ".git-credentials"),
     *("*.key", "*.pem", "*.p12", "*.jks", "id_*sa", "id_ed25519"),
@@ -26,12 +27,21 @@ def is_named_like_a_key(file: str) -> bool:
     return any(fnmatch(Path(file).name, pattern) for pattern in _OF_KEYS)
 
 
-def private_among(files: Sequence[Path], deployment: Deployment | None) -> list[Path]:
+def keys_of(secrets: Secrets, main: Path) -> list[str]:
+    """Return the passwords that no file has by chance, and that the kept file `main` lacks."""
+    keys = [*filter(is_generated, secrets.passwords)]
+    written = text_of(main) if keys else ""
+    return [key for key in keys if key not in written]
+
+
+def private_among(
+    files: Sequence[Path], deployment: Deployment | None, keys: Sequence[str] = ()
+) -> list[Path]:
     """Return the `files` that are named like secrets, are private to `deployment`, or have one of
-    its passwords in them. A link counts as the file to which it leads.
+    its passwords or of the `keys` in them. A link counts as the file to which it leads.
     """
     declared = {Path(one).resolve() for one in deployment.private_files} if deployment else set()
-    passwords = _passwords_from_outside(deployment) if deployment else ()
+    passwords = _passwords_from_outside(deployment) if deployment else tuple(keys)
     return [
         file
         for file in files
@@ -42,7 +52,7 @@ def private_among(files: Sequence[Path], deployment: Deployment | None) -> list[
 
 
 def _has_private_name(file: Path) -> bool:
-    return any(fnmatch(file.name, pattern) for pattern in (*_OF_VARIABLES, *_OF_KEYS))
+    return any(fnmatch(file.name, pattern) for pattern in (*FILES_OF_VARIABLES, *_OF_KEYS))
 
 
 def _passwords_from_outside(deployment: Deployment) -> tuple[str, ...]:

@@ -34,7 +34,8 @@ def store_unfinished(
     what = cut_words("; ".join(filter(None, [times, _waiting_for(folder)])), is_first=is_first)
     is_named = is_file(scenario.system) or scenario.system in registered_systems()
     kind = load_system_of(scenario) if is_named else None
-    mask_abandoned(folder.path, secrets_of_system(kind))
+    secrets = secrets_of_system(kind)
+    mask_abandoned(folder.path, secrets)
     system = name_of(kind) if kind else ""
     nodes = own_nodes(kind, scenario.nodes) if kind else node_names(scenario.nodes)
     run = Run(nodes=nodes, history=[], trace=[], options={}, final_state={})
@@ -50,7 +51,7 @@ def store_unfinished(
         duration_ns=0,
         **({"system": system} if system else {}),
     )
-    used = Used(deployment=deployment_in(kind))
+    used = Used(deployment=deployment_in(kind), secrets=secrets)
     finished = Finished(scenario=scenario, results=found, history=[], trace=[], draws={}, used=used)
     return store_finished(finished, folder)
 

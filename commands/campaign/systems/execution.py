@@ -14,6 +14,7 @@ import msgspec
 
 from cluster.node_names import by_service, service_of
 from cluster.systems.compose.deployment import deployment_in
+from cluster.systems.secrets_around import secrets_of_system
 from cluster.systems.services import (
     all_nodes,
     client_nodes,
@@ -266,7 +267,11 @@ def judge_system(
         checkers["linearizable"] = {**checkers["counter"], "evidence": [], "same_as": "counter"}
     if deployment and (advice := how_to_separate(system, finished.results, finished.history)):
         finished.results["how_to_separate"] = advice
-    used = Used(commands=observed.commands, deployment=deployment_in(system))
+    used = Used(
+        commands=observed.commands,
+        deployment=deployment_in(system),
+        secrets=secrets_of_system(system),
+    )
     return msgspec.structs.replace(finished, used=used, stores=plan.stores)
 
 

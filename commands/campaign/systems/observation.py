@@ -28,7 +28,7 @@ from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
-from harness.scenario import EVERYDAY_RULES, READ_BACK_RULES, TRIAL, Scenario
+from harness.scenario import EVERYDAY_RULES, READ_BACK_RULES, STORY_RULES, TRIAL, Scenario
 from harness.store import RunFolder
 from workloads import antithesis
 
@@ -108,6 +108,7 @@ def observe(
         journal = Journal(file, time.monotonic_ns)
         try:
             world = make_world()
+            world.awaits_unmasked_lines = scenario.rules >= STORY_RULES
             world.asks_for_backtraces = scenario.rules >= EVERYDAY_RULES
             world.run(main())
         except OutOfTime:

@@ -48,7 +48,7 @@ def keep_with_causes(steps: Steps, read: Sequence[str], shared: Path, causes: li
     named = [file for step in (steps.check, steps.run, steps.prepare) for file in _files_in(step)]
     named += [file for file in read if Path(file).is_relative_to(Path.cwd())]
     scenario = Scenario(workload="", options={"files": named})
-    if project := project_of(scenario, Used(opened=read), shared):
+    if project := project_of(scenario, Used(secrets=secrets_of_steps(steps), opened=read), shared):
         # Commands name files from the current folder, so the copy must have that too.
         root = Path(os.path.commonpath([project.root, Path.cwd()]))
         way = Path(project.root).relative_to(root)
@@ -57,6 +57,7 @@ def keep_with_causes(steps: Steps, read: Sequence[str], shared: Path, causes: li
             root=str(root),
             main=str(way / project.main),
             files={str(way / name): digest for name, digest in project.files.items()},
+            private=[str(way / name) for name in project.private],
             executable=[str(way / name) for name in project.executable or ()],
             python_path=[str(way / name) for name in project.python_path],
         )

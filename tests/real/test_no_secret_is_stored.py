@@ -1,0 +1,214 @@
+"""Dummy secrets under drawn names, which nodes and builds print, are nowhere in the store."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import os
+import string
+import subprocess
+from base64 import b64encode
+from pathlib import Path
+from random import Random
+
+import pytest
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+REPRISE = Path(__file__).parents[2] / "reprise"
+SERVER = """
+import http.server, json, os, sys
+
+here = os.path.dirname(__file__)
+known = dict(line.strip().split("=", 1) for line in open(f"{here}/.env")) | dict(os.environ)
+said = " ".join(known.get(name, "") for name in open(f"{here}/names").read().split())
+print("settings:", said, json.dumps(said), os.getenv("LISTED"), flush=True)
+elements = []
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        body = json.dumps(elements[LOST:]).encode()
+        self.send_response(200, said)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_POST(self):
+        elements.append(int(self.path[1:]))
+        print("added", elements[-1], said, flush=True)
+        with open(f"{sys.argv[2]}/journal", "a") as journal:
+            journal.write(f"\\0 {elements[-1]} {said}")
+        if LOST:
+            print("panic: refused", said, flush=True)
+        self.do_GET()
+
+LOST = 1
+http.server.ThreadingHTTPServer((sys.argv[1], 8000), Handler).serve_forever()
+"""
+SYSTEM = """
+import os, sys
+from pathlib import Path
+from reprise import HttpClient, System
+
+HERE = Path(__file__).parent
+VALUES = [os.getenv(name, "") for name in (HERE / "names").read_text().split()]
+
+class Client(HttpClient):
+    def add(self, element):
+        print("client:", *VALUES, file=sys.stderr)
+        self.post(f"/{element}")
+
+    def elements(self):
+        return self.get("/")
+
+class Talker(System):
+    port, faults, keep_variables = 8000, ["pause"], ["LISTED"]
+
+    def command(self, node):
+        program = [sys.executable, HERE / "server.py"]
+        return [*program, node.address, node.data, HERE / "built", *VALUES]
+
+    def client(self, node):
+        return Client(node)
+"""
+PLAN = """
+name = "night"
+build = "sh app/build.sh"
+shrink = "0s"
+
+[[entries]]
+name = "talker"
+run = "set"
+worlds = ["local"]
+budget = "30s"
+scenario = { system = "./app/talker.py", time_limit_s = 1 }
+"""
+RUN = ("run", "set", "--system", "./app/talker.py", "--time-limit", "1", "--seed", "1")
+LISTED = "ring-7f3a9c41d2e8"
+
+
+class Project:
+    """A program that loses an element, and says its secrets wherever it can."""
+
+    def __init__(self, folder: Path, draw: Random) -> None:
+        def word(letters: str, least: int, most: int) -> str:
+            return "".join(draw.choices(letters, k=draw.randint(least, most)))
+
+        forms = ["{}", "sk_test_{}", "https://{}@dummy.invalid/1", "me:{}@tcp(db)/a", "{}+/&="] * 2
+        self.folder = folder
+        self.cores = [word(string.ascii_letters + string.digits, 16, 40) for _ in forms]
+        pairs = [
+            (word(string.ascii_uppercase + "_", 5, 16), form.format(core))
+            for form, core in zip(forms, self.cores, strict=True)
+        ]
+        self.shell = dict(pairs[:5])
+        self.echo = "echo settings: " + " ".join(f'"${name}"' for name in self.shell)
+        files = {
+            "app/server.py": SERVER,
+            "app/talker.py": SYSTEM,
+            "app/names": " ".join(dict(pairs)),
+            "app/.env": "\n".join(map("=".join, pairs[5:])),
+            "app/build.sh": f"{self.echo} | tee app/built",
+            "plan.toml": PLAN,
+        }
+        (folder / "app").mkdir()
+        for name, text in files.items():
+            (folder / name).write_text(text)
+
+    def call(self, *words: object, code: int = 1) -> str:
+        needed = {name: os.environ[name] for name in ("PATH", "HOME") if name in os.environ}
+        variables = {**needed, **self.shell, "LISTED": LISTED}
+        done = subprocess.run(
+            words, cwd=self.folder, env=variables, capture_output=True, text=True, check=False
+        )
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def stored(self, pattern: str) -> Path:
+        return min((self.folder / "store").rglob(pattern))
+
+    def leaks(self) -> list[str]:
+        """Return the files with a part of a secret, also compressed or in base64."""
+        parts = [core[start : start + 9].encode() for core in self.cores for start in range(3)]
+        parts += [*map(b64encode, parts)]
+        found = []
+        for file in filter(Path.is_file, (self.folder / "store").rglob("*")):
+            data = file.read_bytes()
+            data = gzip.decompress(data) if data.startswith(b"\x1f\x8b") else data
+            if any(part in data for part in parts):
+                found.append(str(file.relative_to(self.folder)))
+        return found
+
+
+@pytest.fixture(params=["first", "second"])
+def project(request, tmp_path):
+    return Project(tmp_path, Random(request.node.name))
+
+
+@pytest.mark.long("variants", gate=["first"])
+def test_a_night_stores_no_secret(project):
+    """That covers its build, its run with the pages, and its memory."""
+    project.call(REPRISE, "nightly", "plan.toml")
+
+    assert project.leaks() == []
+    assert "settings: *** ***" in project.stored("build.txt").read_text()
+    assert f'***" {LISTED}' in project.stored("node.log").read_text()
+
+
+@pytest.mark.long("variants")
+def test_a_simulation_stores_no_secret_and_is_the_same_in_another_shell(project):
+    """Its nodes read a file of variables."""
+    project.call(REPRISE, *RUN, "--world=sim")
+    project.shell = {"ANY_KEY": "refused"}
+    project.call(REPRISE, *RUN, "--world=sim")
+
+    results = {one.resolve() for one in project.folder.glob("store/*/*/results.json")}
+    first, second = (json.loads(one.read_text()) for one in results)
+    assert first["fingerprint"] == second["fingerprint"]
+    assert project.leaks() == []
+    assert "panic: refused" in project.stored("report.html").read_text()
+
+
+@pytest.mark.long("variants")
+def test_a_bisection_stores_no_secret(project):
+    """Each commit is built and run."""
+    git = ("git", "-c", "user.name=a", "-c", "user.email=a@example.invalid")
+    project.call(*git, "init", code=0)
+    for lost in "01":
+        (project.folder / "app/server.py").write_text(SERVER.replace("LOST = 1", f"LOST = {lost}"))
+        project.call(*git, "add", "app", code=0)
+        project.call(*git, "commit", "-m", lost, code=0)
+    project.call(REPRISE, *RUN, "--world=sim")
+    run = project.stored("results.json").parent
+
+    project.call(REPRISE, "bisect", run, "--good=HEAD~", "--build", "sh app/build.sh", code=0)
+
+    assert project.leaks() == []
+    assert "settings: ***" in project.stored("?" * 12 + ".log").read_text()
+
+
+@pytest.mark.long("variants")
+def test_an_exploration_stores_no_secret_and_replays(project):
+    """Its check has a secret in its command, which a replay takes from the shell again."""
+    name, value = next(iter(project.shell.items()))
+    run = f"{project.echo} > {{data}}/file; {project.echo}"
+    check = f"{project.echo}; test '{value}' = ${name} && "
+    check += "(test ! -s {output} || test -s {data}/file)"
+
+    project.call(REPRISE, "explore", "--run", run, "--check", check)
+    project.call(REPRISE, "replay", project.stored("cause-1"))
+
+    assert project.leaks() == []
+    assert "settings: ***" in project.stored("check.log").read_text()
+    del project.shell[name]
+    assert f"needs ${name}" in project.call(REPRISE, "replay", project.stored("cause-1"), code=254)
+
+
+@pytest.mark.long("variants")
+def test_the_exploration_of_a_node_stores_no_secret(project):
+    """It starts the node without a world."""
+    project.call(REPRISE, "explore", "--system", "./app/talker.py", code=0)
+
+    assert project.leaks() == []
+    assert "settings: ***" in project.stored("node.log").read_text()
