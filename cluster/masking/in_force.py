@@ -5,10 +5,16 @@ They belong to the process: output is read in many threads, by functions that kn
 
 from __future__ import annotations
 
+import re
+import zlib
 from collections.abc import Hashable
 from contextlib import suppress
 
 from cluster.masking.mask import Mask
+
+_DEFLATED = re.compile(rb"\x78[\x01\x5e\x9c\xda]")
+"""The header of zlib, which may follow a short one of the program."""
+_HEADER_BYTES, _INFLATED_BYTES = 16, 1 << 13
 
 _masks: dict[Hashable, Mask] = {}
 
@@ -35,6 +41,16 @@ def masked_head(data: bytes, size: int) -> bytes:
     for mask in [*_masks.values()]:
         data = mask.data(bytes(data[: size + mask.reach_bytes]))
     return bytes(data[:size])
+
+
+def masked_sample(data: bytes, size: int) -> bytes:
+    """Like `masked_head`, for bytes that a page will unpack: with a secret, they come unpacked."""
+    if _masks and (header := _DEFLATED.search(data, 0, _HEADER_BYTES)):
+        with suppress(zlib.error):
+            plain = zlib.decompressobj().decompress(data[header.start() :], _INFLATED_BYTES)
+            if (hidden := masked_head(plain, len(plain))) != plain:
+                return hidden[: min(size, len(data))]
+    return masked_head(data, size)
 
 
 def mask_error(error: BaseException) -> None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-import gzip
 import json
 import os
+import re
 import string
 import subprocess
+import zlib
 from base64 import b64encode
+from contextlib import suppress
 from pathlib import Path
 from random import Random
 
@@ -17,12 +19,15 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 REPRISE = Path(__file__).parents[2] / "reprise"
 SERVER = """
-import http.server, json, os, sys
+import http.server, json, os, sys, zlib
 
 here = os.path.dirname(__file__)
 known = dict(line.strip().split("=", 1) for line in open(f"{here}/.env")) | dict(os.environ)
 said = " ".join(known.get(name, "") for name in open(f"{here}/names").read().split())
 print("settings:", said, json.dumps(said), os.getenv("LISTED"), flush=True)
+open(f"{sys.argv[2]}/settings", "w").write(said)
+open(f"{sys.argv[2]}/packed", "wb").write(zlib.compress(said.encode() * 2))
+os.remove(f"{sys.argv[2]}/packed")
 elements = []
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -88,6 +93,16 @@ RUN = ("run", "set", "--system", "./app/talker.py", "--time-limit", "1", "--seed
 LISTED = "ring-7f3a9c41d2e8"
 
 
+def unpacked(data: bytes) -> bytes:
+    """Return `data`, and all that zlib or gzip have packed anywhere in it."""
+    parts = [data]
+    for header in re.finditer(rb"\x78[\x01\x5e\x9c\xda]|\x1f\x8b", data):
+        with suppress(zlib.error):
+            either_format = zlib.decompressobj(zlib.MAX_WBITS | 32)
+            parts.append(unpacked(either_format.decompress(data[header.start() :])))
+    return b"".join(parts)
+
+
 class Project:
     """A program that loses an element, and says its secrets wherever it can."""
 
@@ -134,8 +149,7 @@ class Project:
         parts += [*map(b64encode, parts)]
         found = []
         for file in filter(Path.is_file, (self.folder / "store").rglob("*")):
-            data = file.read_bytes()
-            data = gzip.decompress(data) if data.startswith(b"\x1f\x8b") else data
+            data = unpacked(file.read_bytes())
             if any(part in data for part in parts):
                 found.append(str(file.relative_to(self.folder)))
         return found
@@ -167,6 +181,7 @@ def test_a_simulation_stores_no_secret_and_is_the_same_in_another_shell(project)
     first, second = (json.loads(one.read_text()) for one in results)
     assert first["fingerprint"] == second["fingerprint"]
     assert project.leaks() == []
+    assert b"*" * 16 in unpacked(project.stored("activity.msgpack").read_bytes())
     assert "panic: refused" in project.stored("report.html").read_text()
 
 
@@ -197,7 +212,7 @@ def test_an_exploration_stores_no_secret_and_replays(project):
     check += "(test ! -s {output} || test -s {data}/file)"
 
     project.call(REPRISE, "explore", "--run", run, "--check", check)
-    project.call(REPRISE, "replay", project.stored("cause-1"))
+    project.call(REPRISE, "replay", project.stored("cause-1"), code=0)
 
     assert project.leaks() == []
     assert "settings: ***" in project.stored("check.log").read_text()

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from cluster.ledger import legible
-from cluster.masking.in_force import masked_head
+from cluster.masking.in_force import masked_sample
 from cluster.worlds.activity import ACTIVITY, DATA_BYTES, ActivityWriter, DiskCall, Message
 from cluster.worlds.hosts.simulator.fixed_world import RUN
 from cluster.worlds.hosts.simulator.links import Link
@@ -34,7 +34,7 @@ class Recording:
         """Note a packet of TCP."""
         if link[0] != link[1]:
             message = Message(
-                self._clock[NOW], *link, port, len(data), masked_head(data, DATA_BYTES)
+                self._clock[NOW], *link, port, len(data), masked_sample(data, DATA_BYTES)
             )
             self._under_way.setdefault(end, deque()).append(message)
 
@@ -55,7 +55,7 @@ class Recording:
         if link[0] != link[1]:
             delay_ns = -1 if lost else self._clock[NOW] - sent_ns
             self._activity.add(
-                Message(sent_ns, *link, port, len(data), masked_head(data, DATA_BYTES), delay_ns)
+                Message(sent_ns, *link, port, len(data), masked_sample(data, DATA_BYTES), delay_ns)
             )
 
     def disk_call(  # noqa: PLR0917 - names would slow down every write
@@ -69,7 +69,7 @@ class Recording:
         data: bytes = b"",
     ) -> None:
         """Note a record of a disk's ledger."""
-        details = (legible(path), offset, length, legible(source), masked_head(data, DATA_BYTES))
+        details = (legible(path), offset, length, legible(source), masked_sample(data, DATA_BYTES))
         self._activity.add(DiskCall(self._clock[NOW], node, operation, *details))
 
     def writes(self, node: str, file: os.stat_result) -> None:
