@@ -66,8 +66,8 @@ class Mask:
     def __init__(self, secrets: Iterable[str]) -> None:
         given = sorted({one for one in secrets if one.strip()})
         self._ordinary = [_encoded(one) for one in given if is_ordinary(one)]
-        spellings = {form for one in given if not is_ordinary(one) for form in _spellings(one)}
-        self._search = _Search(spellings)
+        spellings = [form for one in given if not is_ordinary(one) for form in _spellings(one)]
+        self._search = _Search({*spellings})
         self.is_empty = not given
         self.reach_bytes = max(map(len, spellings), default=0) + _CONTEXT_BYTES
         """So many bytes on both sides of a place decide whether it is masked."""

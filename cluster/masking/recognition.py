@@ -61,7 +61,8 @@ def is_generated(value: str) -> bool:
 
 def keys_in(value: str) -> list[str]:
     """Return the parts that a program may show alone: a line of a key, the token of a header."""
-    return [*filter(is_generated, {*_KEY.findall(value), *re.findall(r"[\w+-]{16,}", value)})]
+    parts = _KEY.findall(value) + re.findall(r"[\w+-]{16,}", value)
+    return [*filter(is_generated, parts)]
 
 
 def is_key(name: str, value: str) -> bool:

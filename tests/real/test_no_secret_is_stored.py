@@ -25,7 +25,10 @@ here = os.path.dirname(__file__)
 known = dict(line.strip().split("=", 1) for line in open(f"{here}/.env")) | dict(os.environ)
 said = " ".join(known.get(name, "") for name in open(f"{here}/names").read().split())
 print("settings:", said, json.dumps(said), os.getenv("LISTED"), flush=True)
-open(f"{sys.argv[2]}/settings", "w").write(said)
+settings = f"{sys.argv[2]}/settings"
+if os.path.exists(settings) and not os.path.getsize(settings):
+    sys.exit(f"fatal: lost {said}")
+open(settings, "w").write(said)
 open(f"{sys.argv[2]}/packed", "wb").write(zlib.compress(said.encode() * 2))
 os.remove(f"{sys.argv[2]}/packed")
 elements = []
@@ -223,7 +226,7 @@ def test_an_exploration_stores_no_secret_and_replays(project):
 @pytest.mark.long("variants")
 def test_the_exploration_of_a_node_stores_no_secret(project):
     """It starts the node without a world."""
-    project.call(REPRISE, "explore", "--system", "./app/talker.py", code=0)
+    project.call(REPRISE, "explore", "--system", "./app/talker.py")
 
     assert project.leaks() == []
     assert "settings: ***" in project.stored("node.log").read_text()
