@@ -29,7 +29,7 @@ _NAMED = re.compile(
     r"""(?:"([^"]+)"|'([^']+)'|([^\s"'&;,]+))""",
     re.IGNORECASE,
 )
-_IN_A_GO_DSN = re.compile(r"(?<![\w.-])[\w.-]+:(?!//)(\S+)@(?:(?:tcp[46]?|unix)\(|/\w)")
+_IN_A_GO_DSN = re.compile(r"(?<![\w.-])[\w.-]+:(?!//)(\S{1,256})@(?:(?:tcp[46]?|unix)\(|/\w)")
 """As in ``user:password@tcp(db:3306)/shop``."""
 _AFTER_AN_OPTION = re.compile(
     r"(?:(?<![\w/=-])|(?<=bin/))"
