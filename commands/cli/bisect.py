@@ -97,9 +97,7 @@ def _lines(result: Bisection) -> list[str]:
             f"  {percent} % sure, if it showed as often in older commits as in the bad one"
         )
     elif candidates:
-        lines.append(
-            "  not sure: earlier commits were not tested with all its faults, so it may be older"
-        )
+        lines.append("  not sure: no commit was shown to be good, so it may be older")
     return lines
 
 
@@ -108,8 +106,12 @@ def _reason(tested: TestedCommit) -> str:
     parts = [f"shown by {runs.hits} of {runs.total} runs"] if runs.total else []
     if runs.with_fewer_faults:
         parts.append(f"{runs.with_fewer_faults} missed a fault or crash point")
+    if runs.without_rule:
+        parts.append(f"{runs.without_rule} did not evaluate the rule")
     if runs.masked:
         parts.append(f"{runs.masked} failed for another cause")
+    if runs.similar and tested.mark == "skip":
+        parts.append(f"it may be the same bug in other words: {runs.similar}")
     if runs.unknown:
         parts.append(f"{runs.unknown} proved nothing")
     return "; ".join([*parts, runs.error] if runs.error else parts)

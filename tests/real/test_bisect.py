@@ -91,6 +91,51 @@ def test_todays_program_never_stands_in_for_a_commit(failure, build, words):
     assert words in result["tested"][0]["runs"]["error"]
 
 
+PROMISE = """
+import reprise
+
+class Echo(reprise.Promise):
+    echo = reprise.operation(reprise.unique())
+    difference = reprise.read()
+
+    @reprise.always(difference)
+    def nothing_is_added(self, difference):
+        assert difference < 100
+"""
+CLIENT = """
+    def echo(self, number):
+        self.write("any", number)
+
+    def difference(self):
+        return self.ask("write", "zero", 0)
+"""
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize("file", ["echo.py", "mydb.py"])
+def test_a_stricter_rule_finds_the_older_commit_with_the_bug(tmp_path, file):
+    """The rule comes from today, also if it shares its file with the client."""
+    new = [sys.executable, "-P", "-m", "commands.cli", "new", "system", "mydb"]
+    subprocess.run(new, cwd=tmp_path, check=True)
+    for name, text in (("mydb.py", CLIENT), (file, PROMISE)):
+        with (tmp_path / name).open("a") as opened:
+            opened.write(text)
+    history = f"""
+        commit() {{ git add *.py; git -c user.name=a -c user.email=a@b commit -qm $1; }}
+        git init -q; commit good
+        sed -i 's/= value.0./& + 1/' mydb_server.py; commit bug
+        sed -i 's/< 100/== 0/' {file}; commit rule
+    """
+    subprocess.run(["sh", "-ec", history], cwd=tmp_path, check=True)
+    options = ("--world", "sim", "--nemesis", "none", "--time-limit", "0.5", "--seed", "1")
+    code, summary = reprise(tmp_path, "run", f"./{file}", "--system", "./mydb.py", *options)
+    assert code == 1, summary
+
+    code, result = reprise(tmp_path, "bisect", summary["run"], "--good", "HEAD~2", "--jobs", "1")
+
+    assert (code, [*result["candidates"].values()]) == (0, ["bug"]), result
+
+
 def test_the_budget_ends_a_build_that_hangs(failure):
     """No commit is blamed then."""
     folder, run = failure

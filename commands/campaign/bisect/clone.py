@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -29,6 +30,11 @@ _NAMING_A_REPOSITORY: Final = (
     "GIT_INDEX_FILE",
     "GIT_OBJECT_DIRECTORY",
 )
+_FETCH_SETTINGS: Final = (
+    r"^(remote|url|http|credential|protocol|filter)\.|^submodule\..*\.url$"
+    r"|^lfs\.(url|.*\.access)$|^core\.(sshcommand|askpass|gitproxy)$"
+)
+"""The keys of git's configuration that say where objects come from, and how to get in there."""
 
 
 def own_environment() -> dict[str, str]:
@@ -40,6 +46,11 @@ def top_of(folder: Path) -> Path | None:
     """Return the top folder of the repository that contains `folder`, if there is one."""
     top = _git(folder, "rev-parse", "--show-toplevel", allowed=128)
     return Path(top) if top else None
+
+
+def tracked_files(folder: Path) -> set[str]:
+    """Return the files below `folder` that the current commit has, as paths from there."""
+    return {*_git(folder, "ls-tree", "-rz", "--name-only", "HEAD").split("\0")}
 
 
 def commit_range(repository: Path, good: str, bad: str) -> tuple[str, str]:
@@ -94,8 +105,46 @@ def cloned(repository: Path, good: str, bad: str) -> Iterator[Clone]:
         parent.chmod(0o711)
         folder = Path(tempfile.mkdtemp(dir=parent)).resolve()
         folder.chmod(repository.stat().st_mode & 0o755 | 0o700)
-        _git(repository, "clone", "--quiet", "--shared", "--no-checkout", ".", str(folder))
+        options = ("--quiet", "--shared", "--no-checkout", "--origin=origin")
+        _git(repository, "clone", *options, ".", str(folder))
+        _take_over_remotes(repository, folder)
         yield Clone(folder, good, bad)
+
+
+def _take_over_remotes(repository: Path, clone: Path) -> None:
+    """Let `clone` fetch from where `repository` does. A partial clone lacks old files, and both
+    LFS and relative addresses of submodules start from the address of the remote.
+    """
+    query = ("config", "--local", "--includes", "--null", "--get-regexp", _FETCH_SETTINGS)
+    settings = []
+    addresses = {}
+    for entry in filter(None, _git(repository, *query, allowed=1).split("\0")):
+        key, has_value, value = entry.partition("\n")
+        if remote := re.fullmatch(r"remote\.(.+)\.url", key):
+            if ":" not in value and os.path.lexists(repository / value):
+                value = os.path.normpath(repository / value)
+            addresses[remote[1]] = value
+        settings.append((key, value if has_value else "true"))
+    if addresses:
+        _git(clone, "config", "--remove-section", "remote.origin")
+        if "origin" not in addresses:  # git asks for this name while no branch is checked out
+            settings.append(("remote.origin.url", next(iter(addresses.values()))))
+    # A value may be a token, which other users could read among the arguments of ``git config``.
+    file = clone / ".git" / "remotes.config"
+    file.touch(0o600)
+    file.write_text("".join(_setting(key, value) for key, value in settings), encoding="utf-8")
+    _git(clone, "config", "include.path", file.name)
+
+
+def _setting(key: str, value: str) -> str:
+    """Return one setting in the syntax of git's files."""
+
+    def quoted(text: str) -> str:
+        return '"' + re.sub(r'["\\]', r"\\\g<0>", text).replace("\n", r"\n") + '"'
+
+    section, *middle, name = key.split(".")
+    subsection = f" {quoted('.'.join(middle))}" if middle else ""
+    return f"[{section}{subsection}]\n{name} = {quoted(value)}\n"
 
 
 def _remove_abandoned_clones() -> None:

@@ -6,12 +6,11 @@ which the next build would have no network.
 
 from __future__ import annotations
 
-import math
 import os
 import signal
 import sys
 import threading
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -20,19 +19,24 @@ from typing import Final
 import msgspec
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.bisect.rules import Runs, is_rate_measured, mark_of
+from commands.campaign.bisect.rules import Runs, is_rate_measured, mark_of, similar_cause
 from commands.campaign.project.copies import copy_in
 from commands.campaign.project.systems import fetch_for_repeats
-from commands.campaign.repeating.exact_repeats import facts_of_reproducer, likeliest_to_fail
+from commands.campaign.repeating.exact_repeats import likeliest_to_fail, results_of_reproducer
 from commands.campaign.repeating.interface import Job
+from commands.campaign.run.cutting_off import give_up_at
+from commands.campaign.run.executor import Threads
+from commands.campaign.run.outcome import Finished
 from commands.campaign.run.progress import no_progress
-from commands.campaign.shrink.further_seeds import Outcome, further_seeds, outcome_of
 from commands.campaign.subjects.known_names import known_in
 from commands.campaign.subjects.single_run import isolate, prepare
 from commands.campaign.systems.repeats import Failure, Repeater
-from harness.errors import HarnessError
-from harness.records.failure_cause import Cause
+from commands.campaign.systems.simulation import simulate_system
+from harness.errors import HarnessError, RunStuck
+from harness.records.failure_cause import Cause, causes_of, fails_for
+from harness.records.fix_evidence import missing_evidence
 from harness.records.project import Project
+from harness.run_result import RunResult
 from harness.scenario import Scenario
 from harness.store import open_run
 
@@ -49,7 +53,11 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     root: str
     jobs: int
     reach: SshAccess
+    extensions: dict[str, str]
+    """The name of a workload or nemesis -> today's file of it, from `root`."""
     clean_needed: int | None = None
+    distinct: Sequence[Cause] = ()
+    """The other causes that the bad commit has shown."""
 
 
 def run_commit(request_file: str) -> None:
@@ -60,13 +68,10 @@ def run_commit(request_file: str) -> None:
     threading.Thread(target=_end_with_parent, daemon=True).start()
     runs = Runs()
     try:
-        with closing(_outcomes(request, file.parent)) as outcomes:
-            for outcome in outcomes:
-                runs.hits += outcome == "alike"
-                runs.clean += outcome in ("valid", "fewer faults")
-                runs.with_fewer_faults += outcome == "fewer faults"
-                runs.masked += outcome == "otherwise"
-                runs.unknown += outcome == "unknown"
+        failed = results_of_reproducer(open_run(Path(request.run)), request.cause)
+        with closing(_repeats(request, file.parent)) as repeats:
+            for finished in repeats:
+                _count(runs, finished, request, failed)
                 needed = request.clean_needed
                 if is_rate_measured(runs) if needed is None else mark_of(runs, needed):
                     break
@@ -76,15 +81,38 @@ def run_commit(request_file: str) -> None:
     file.with_name(ANSWER_FILE).write_bytes(msgspec.json.encode(runs))
 
 
+def _count(runs: Runs, finished: Finished | None, request: Request, failed: RunResult) -> None:
+    """Add a repeat of the run that has `failed` to `runs`."""
+    if finished is None:
+        runs.unknown += 1
+        return
+    cause, results = request.cause, finished.results
+    shown = [one.signature for one in causes_of(results)]
+    runs.other_causes += [one for one in shown if one not in (cause.signature, *runs.other_causes)]
+    if fails_for(cause, results, finished.history):
+        runs.hits += 1
+    elif results.valid == "unknown":
+        runs.unknown += 1
+    elif results.valid:
+        is_exact = bool(finished.scenario.faults)
+        runs.add_pass(missing_evidence(cause, failed, results, has_exact_faults=is_exact))
+    else:
+        runs.masked += 1
+        distinct = [*request.distinct, *(one.signature for one in causes_of(failed))]
+        runs.similar = similar_cause(cause, runs.other_causes, distinct)
+
+
 def _end_with_parent() -> None:
     os.read(0, 1)  # the pipe closes also if the parent is killed
     os.kill(os.getpid(), signal.SIGTERM)
 
 
-def _outcomes(request: Request, folder: Path) -> Generator[Outcome]:
-    """Yield the outcomes of the reproducer with one seed after the other."""
+def _repeats(request: Request, folder: Path) -> Generator[Finished | None]:
+    """Run the reproducer with one seed after the other; yield None for a run that got stuck."""
     run = open_run(Path(request.run))
     copy = copy_in(Path(request.root), run, request.project)
+    project = msgspec.structs.replace(request.project, extensions=request.extensions)
+    copy = msgspec.structs.replace(copy, project=project)
     job = Job(
         run=run,
         copy=copy,
@@ -93,31 +121,28 @@ def _outcomes(request: Request, folder: Path) -> Generator[Outcome]:
         prepare=partial(_prepare_world, reach=request.reach),
     )
     scenario = likeliest_to_fail(job, request.cause)
-    facts = facts_of_reproducer(run, request.cause)
     fetch_for_repeats(scenario)
     job.prepare(scenario)
     # The run's own seed was chosen because it fails, so it would make the rate look too high.
     seeds = range(scenario.seed + 1, scenario.seed + _SEEDS_MAX)
+    seeded = [msgspec.structs.replace(scenario, seed=seed) for seed in seeds]
     if scenario.simulated:
-        outcomes = further_seeds(
-            scenario,
-            request.cause,
-            seeds=seeds,
-            jobs=request.jobs,
-            end_s=math.inf,
-            facts=facts,
-            is_strict=True,
-        )
-        with closing(outcomes):
-            yield from (outcome for _, outcome in outcomes)
+        with closing(Threads(request.jobs)) as executor:
+            yield from executor.map(_simulate, seeded)
         return
     failure = Failure(
         run=run, scenario=scenario, cause=request.cause, words="", program="", reach=request.reach
     )
     with closing(Repeater(failure, folder)) as repeater:
-        for seed in seeds:
-            finished = repeater.run(msgspec.structs.replace(scenario, seed=seed)).finished
-            yield outcome_of(finished, request.cause, facts)
+        for one in seeded:
+            yield repeater.run(one).finished
+
+
+def _simulate(scenario: Scenario) -> Finished | None:
+    try:
+        return simulate_system(scenario, interrupt=give_up_at)  # when the executor closes
+    except RunStuck:
+        return None
 
 
 def _prepare_world(scenario: Scenario, reach: SshAccess) -> None:

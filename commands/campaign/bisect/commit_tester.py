@@ -20,19 +20,21 @@ from cluster.worlds.masked_folder import masking
 from commands.campaign.bisect.clone import Clone, own_environment
 from commands.campaign.bisect.commit_runs import ANSWER_FILE, Request, run_commit
 from commands.campaign.bisect.rules import Runs, TestedCommit, mark_of
+from commands.campaign.bisect.todays_files import TodaysFiles
 from commands.campaign.run.cutting_off import OutOfTime
 
 _CLEANUP_S: Final = 20.0
 """How long an interrupted run may take to undo its faults."""
 
 
-class CommitTester(msgspec.Struct, frozen=True, kw_only=True):
+class CommitTester(msgspec.Struct, kw_only=True):
     """Tests the commits of `clone` until `end_s` of the monotonic clock."""
 
     clone: Clone
     request: Request
     original: Path
     """The folder of the project in the user's checkout."""
+    today: TodaysFiles
     build: str
     build_folder: Path
     logs: Path
@@ -47,8 +49,10 @@ class CommitTester(msgspec.Struct, frozen=True, kw_only=True):
         if self.build and self._call(["sh", "-c", f"exec </dev/null\n{self.build}"], log):
             runs = Runs(error="it does not build")
         else:
-            self._add_missing_files()
+            self._add_todays_files()
             runs = self._runs(clean_needed, log)
+        if clean_needed is None:
+            self.request = msgspec.structs.replace(self.request, distinct=runs.other_causes)
         return TestedCommit(
             commit=commit,
             subject=self.clone.subject(commit),
@@ -57,17 +61,15 @@ class CommitTester(msgspec.Struct, frozen=True, kw_only=True):
             log=str(log),
         )
 
-    def _add_missing_files(self) -> None:
-        """Copy what a test needs and the commit lacks: a test is often younger than its bug, and
-        secrets are in no commit. Never copy what a build makes, which would be today's program.
-        """
-        project = self.request.project
-        modules = [name for name in project.files if name.endswith(".py")]
-        for name in {project.main, *project.extensions.values(), *project.private, *modules}:
-            source, target = self.original / name, Path(self.request.root, name)
-            is_program = name in (project.executable or ()) and name not in modules
-            if source.is_file() and not is_program and not os.path.lexists(target):
+    def _add_todays_files(self) -> None:
+        root = Path(self.request.root)
+        missing = [name for name in self.today.if_missing if not os.path.lexists(root / name)]
+        for name, place in [*((name, name) for name in missing), *self.today.rules.items()]:
+            source, target = self.original / name, root / place
+            # A link of the commit may lead to the user's own files.
+            if source.is_file() and target.parent.resolve().is_relative_to(self.clone.folder):
                 target.parent.mkdir(parents=True, exist_ok=True)
+                target.unlink(missing_ok=True)
                 shutil.copy(source, target)
 
     def _runs(self, clean_needed: int | None, log: Path) -> Runs:

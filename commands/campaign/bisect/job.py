@@ -8,11 +8,13 @@ from pathlib import Path
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.bisect.bisection import Bisection, bisect
-from commands.campaign.bisect.clone import cloned, commit_range, top_of
+from commands.campaign.bisect.clone import cloned, commit_range, top_of, tracked_files
 from commands.campaign.bisect.commit_runs import Request
 from commands.campaign.bisect.commit_tester import CommitTester
 from commands.campaign.bisect.rules import TestedCommit
+from commands.campaign.bisect.todays_files import todays_files
 from commands.campaign.project.copies import ProgramCopy
+from commands.campaign.project.references import script_of
 from commands.campaign.run.places import Say
 from commands.campaign.run.replay import failure_of
 from commands.campaign.systems.repeats import folder_for_repeats
@@ -46,6 +48,11 @@ def bisect_run(
     here = Path.cwd() if Path.cwd().is_relative_to(repository) else repository
     logs = folder_for_repeats(folder, ProgramCopy()) / "bisect"
     logs.mkdir(exist_ok=True)
+    original = repository / place
+    texts = {
+        name: script_of(original / name).decode("utf-8-sig", "replace") for name in project.files
+    }
+    today = todays_files(project, texts, folder.read_scenario(), tracked_files(original))
     with cloned(repository, good, bad) as clone:
         tester = CommitTester(
             clone=clone,
@@ -56,8 +63,10 @@ def bisect_run(
                 root=str(clone.folder / place),
                 jobs=jobs,
                 reach=reach,
+                extensions={name: today.rules[file] for name, file in project.extensions.items()},
             ),
-            original=repository / place,
+            original=original,
+            today=today,
             build=build,
             build_folder=clone.folder / here.relative_to(repository),
             logs=logs,

@@ -6,12 +6,14 @@ a wrong answer is shared out among the steps of the bisection.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final, Literal
 
 import msgspec
 
 from harness.records.confidence import CONFIDENCE, chance_of_missing, clean_runs_needed
+from harness.records.failure_cause import Cause
+from harness.records.fix_evidence import NO_FAULTS, NO_RULE, Lack
 from harness.records.shrunk import FailureRate
 
 Mark = Literal["good", "bad", "skip"]
@@ -31,9 +33,14 @@ class Runs(msgspec.Struct, kw_only=True):
     hits: int = 0
     clean: int = 0
     with_fewer_faults: int = 0
-    """The clean runs that lacked a fault or a crash point of the failure."""
+    """They passed, but lacked a fault or a crash point of the failure."""
+    without_rule: int = 0
+    """They passed, but did not evaluate the rule that the failure broke."""
     masked: int = 0
     """They failed for another cause, which may hide the one that is looked for."""
+    other_causes: list[Cause] = []
+    similar: str = ""
+    """One of these that may be the same bug in other words; see `similar_cause`."""
     unknown: int = 0
     error: str = ""
     """Why there are no further runs."""
@@ -46,7 +53,18 @@ class Runs(msgspec.Struct, kw_only=True):
     @property
     def total(self) -> int:
         """The number of runs."""
-        return self.hits + self.clean + self.masked + self.unknown
+        return self.hits + self.clean + self.wasted
+
+    @property
+    def wasted(self) -> int:
+        """The number of runs that say nothing about the cause."""
+        return self.with_fewer_faults + self.without_rule + self.masked + self.unknown
+
+    def add_pass(self, lack: Lack | None) -> None:
+        """Count a valid run, which is clean only if it lacks no evidence."""
+        self.clean += lack is None
+        self.with_fewer_faults += lack == NO_FAULTS
+        self.without_rule += lack == NO_RULE
 
 
 class TestedCommit(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,24 +88,29 @@ def clean_runs_for_a_step(rate: FailureRate, commits: int) -> int:
     return clean_runs_needed(rate.failed, rate.runs, 1 - (1 - CONFIDENCE) / steps)
 
 
+def similar_cause(cause: Cause, others: Sequence[Cause], distinct: Collection[Cause]) -> str:
+    """Return one of `others` that may be `cause` before its message or function was renamed.
+
+    The `distinct` causes show beside it in one program, so they are other bugs.
+    """
+    similar = (one for one in others if one.checker == cause.checker and one not in distinct)
+    return next((one.words for one in similar), "")
+
+
 def mark_of(runs: Runs, clean_needed: int) -> Mark | None:
     """Return what a commit is; None while it needs further runs."""
     if runs.hits:
         return "bad"
     if runs.clean >= clean_needed:
-        return "good"
+        return "skip" if runs.similar else "good"
     wasted_max = _WASTED_MIN + _WASTED_PER_CLEAN_RUN * runs.clean
-    return "skip" if runs.error or runs.masked + runs.unknown >= wasted_max else None
+    return "skip" if runs.error or runs.wasted >= wasted_max else None
 
 
 def confidence_in(tested: Sequence[TestedCommit], rate: FailureRate) -> float | None:
-    """Return a lower bound for the chance that no commit with the cause was taken for good.
-
-    There is none if a good commit never reached the crash point. Its code may lack the step that
-    has the bug, or only have another name for the file.
-    """
+    """Return a lower bound for the chance that no commit with the cause was taken for good."""
     good = [one.runs for one in tested if one.mark == "good"]
-    if not good or any(runs.with_fewer_faults == runs.clean for runs in good):
+    if not good:
         return None
     doubts = [chance_of_missing(rate.failed, rate.runs, runs.clean) for runs in good]
     return max(0.0, 1 - sum(doubts))

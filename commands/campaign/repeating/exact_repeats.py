@@ -37,6 +37,7 @@ from harness.errors import UserMistake
 from harness.records.explanation import read_explanation
 from harness.records.failure_cause import Cause
 from harness.records.shrunk import shrunk_run
+from harness.run_result import RunResult
 from harness.scenario import Scenario, load_scenario
 from harness.store import RunFolder
 from reports.crash_lines import crash_lines
@@ -172,7 +173,7 @@ def _try_further_seeds(
     # which makes the run's own seed worth another try.
     first = scenario.seed + 1 if scenario == replaying.scenario else scenario.seed
     numbers = range(first, first + runs - 1)
-    facts = facts_of_reproducer(replaying.job.run, cause)
+    facts = results_of_reproducer(replaying.job.run, cause).facts
     seeds = further_seeds(scenario, cause, seeds=numbers, jobs=jobs, end_s=end_s, facts=facts)
     with replaying.job.progress("trying further seeds", runs) as bar, closing(seeds):
         for seeded, outcome in seeds:
@@ -201,10 +202,10 @@ def likeliest_to_fail(job: Job, cause: Cause) -> Scenario:
         return stored_scenario(job, job.run)
 
 
-def facts_of_reproducer(run: RunFolder, cause: Cause) -> dict[str, Any]:
-    """Return the facts of the failure whose scenario `likeliest_to_fail` returns."""
+def results_of_reproducer(run: RunFolder, cause: Cause) -> RunResult:
+    """Return the results of the failure whose scenario `likeliest_to_fail` returns."""
     shrunk = shrunk_run(run, cause)
-    return (shrunk if shrunk.results.exists() else run).read_results().facts
+    return (shrunk if shrunk.results.exists() else run).read_results()
 
 
 def _other_outcomes(outcomes: Outcomes) -> str:

@@ -48,17 +48,16 @@ def further_seeds(
     jobs: int,
     end_s: float,
     facts: Mapping[str, Any] = {},
-    is_strict: bool = False,
 ) -> Generator[tuple[Scenario, Outcome]]:
     """Yield the outcomes of `scenario` with these `seeds`, in their order; see `outcome_of`.
 
     No run goes on after `end_s` of the monotonic clock, or after the iterator is closed. Nodes
-    that do not start make a run unknown; if `is_strict`, they raise RunFailed.
+    that do not start make a run unknown.
     """
     interrupt = partial(give_up_at, time.time() + end_s - time.monotonic())
     seeded = [msgspec.structs.replace(scenario, seed=seed) for seed in seeds]
     with closing(Threads(jobs)) as executor, suppress(OutOfTime):
-        run = partial(_outcome, cause=cause, facts=facts, interrupt=interrupt, is_strict=is_strict)
+        run = partial(_outcome, cause=cause, facts=facts, interrupt=interrupt)
         outcomes = executor.map(run, seeded)
         yield from zip(seeded, outcomes, strict=True)
 
@@ -69,14 +68,9 @@ def _outcome(
     interrupt: Callable[[], None],
     *,
     facts: Mapping[str, Any],
-    is_strict: bool,
 ) -> Outcome:
     interrupt()
     try:
         return outcome_of(simulate_system(scenario, interrupt=interrupt), cause, facts)
-    except RunStuck:
-        return "unknown"
-    except RunFailed:
-        if is_strict:
-            raise
+    except (RunStuck, RunFailed):
         return "unknown"

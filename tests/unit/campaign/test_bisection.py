@@ -10,6 +10,7 @@ from commands.campaign.bisect.bisection import bisect
 from commands.campaign.bisect.clone import cloned, commit_range
 from commands.campaign.bisect.rules import Runs, mark_of
 from commands.campaign.run.cutting_off import OutOfTime
+from harness.checkers.signature import Cause
 from harness.errors import UserMistake
 from harness.records.confidence import chance_of_missing, clean_runs_needed
 
@@ -20,7 +21,9 @@ RUNS = {
     "B": Runs(hits=8),
     "m": Runs(masked=6),
     "x": Runs(error="no build"),
-    "f": Runs(clean=9, with_fewer_faults=9),
+    "f": Runs(clean=1, with_fewer_faults=25),
+    "r": Runs(without_rule=6),
+    "w": Runs(clean=9, masked=1, similar="the same in other words"),
 }
 
 
@@ -60,6 +63,9 @@ def bisected(repository, letters):
         ("gxmxgBmB", "found", "5"),
         ("xgggBBBB", "found", "4"),
         ("gggmxBBB", "skipped", "543"),
+        ("gfBB", "skipped", "21"),
+        ("grBB", "skipped", "21"),
+        ("gwBB", "skipped", "21"),
         ("xBBBBBBB", "skipped", "10"),
         ("BBBBBBBB", "already there", ""),
         ("ggggBBBg", "not shown", ""),
@@ -90,6 +96,39 @@ def test_commits_that_never_reach_the_crash_point_give_no_certainty(repository):
     """They may have the bug behind another file name."""
     assert bisected(repository, "ggBB").confidence > 0.99
     assert bisected(repository, "ffBB").confidence is None
+
+
+def test_a_cause_that_the_bad_commit_shows_too_is_no_rewording():
+    """Nor is one of another checker."""
+    ours, older, torn = (Cause("errors", "exit", message=one) for one in ("new", "old", "torn"))
+
+    assert rules.similar_cause(ours, [torn, Cause("set", "lost")], [torn]) == ""
+    assert rules.similar_cause(ours, [torn, older], [torn]) == older.words
+
+
+@pytest.mark.parametrize("remote", ["origin", "upstream"])
+def test_old_files_and_submodules_come_from_the_remote_of_a_partial_clone(tmp_path, remote):
+    """The checkout itself fetches nothing, and its remote may be a relative path."""
+    script = f"""
+        git() {{ command git -c user.name=a -c user.email=a@b -c protocol.file.allow=always "$@"; }}
+        git init -q hub/library; git -C hub/library commit -q --allow-empty -m first
+        git init -q hub/app; cd hub/app; git config uploadpack.allowFilter true
+        git submodule -q add ../library
+        for text in old new; do echo $text >file; git add file; git commit -qm $text; done
+        cd ../..; git clone -q --filter=blob:none --origin {remote} "file://$PWD/hub/app"
+        git -C app remote set-url {remote} ../hub/app
+    """
+    subprocess.run(["sh", "-ec", script], cwd=tmp_path, check=True)
+    checkout = tmp_path / "app"
+    before = {*checkout.rglob("*")}
+    good, bad = commit_range(checkout, "HEAD~1", "HEAD")
+
+    with cloned(checkout, good, bad) as clone:
+        clone.check_out(good)
+        update = ["git", "-c", "protocol.file.allow=always", "submodule", "update", "--init"]
+        subprocess.run(update, cwd=clone.folder, check=True)
+        assert (clone.folder / "file").read_text() == "old\n"
+    assert {*checkout.rglob("*")} == before
 
 
 def test_only_abandoned_clones_are_removed(repository, tmp_path, monkeypatch):
