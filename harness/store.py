@@ -28,6 +28,7 @@ from cluster.worlds.log_cutting import cut_logs
 from harness.errors import UserMistake
 from harness.history.journal import History, load_history
 from harness.old_traces import upgraded_event
+from harness.portable_files import make_portable
 from harness.run_result import RunResult
 from harness.version import FORMAT
 
@@ -91,10 +92,15 @@ class RunFolder:
         """Remove the disks of the nodes, or `keep` them with holes for the space that they only
         reserved. Long logs are whole only beside their disks.
         """
-        for disk in (path for name in _DISKS for path in self.path.glob(f"nodes/*/{name}")):
-            (dig_holes if keep else _remove_tree)(disk)
+        disks = [path for name in _DISKS for path in self.path.glob(f"nodes/*/{name}")]
         if not keep:
+            for disk in disks:
+                _remove_tree(disk)
             cut_logs(self.path)
+        for node in self.path.glob("nodes/*/"):
+            make_portable(node)
+        for disk in disks if keep else ():
+            dig_holes(disk)
 
     def read_scenario(self) -> str:
         """Read ``scenario.toml``. Raises NotARunFolder if it is not UTF-8 text."""

@@ -91,6 +91,7 @@ EDGES = {
         "real files, and the numbers of errors and flags in os"
     ),
     "cluster/long_waits.py": "a timer that prints a line, and decides nothing",
+    "harness/portable_files.py": "real files",
     "cluster/user_cache.py": "a variable names the folder",
     "cluster/worlds/images/": "real files and mounts",
     "cluster/worlds/hosts/namespaces/": "real processes in namespaces of their own",
