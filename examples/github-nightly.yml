@@ -1,12 +1,17 @@
 # A night of your own program on GitHub Actions. Write night.toml with `reprise new plan night`, and copy this file to
 # .github/workflows/nightly.yml. The pages are kept as an artifact, the summary is shown with the job, and the job fails
-# with the night.
+# with the night. See docs/scheduled-nights.md.
 name: nightly
 
 on:
   schedule:
     - cron: "15 1 * * *"
   workflow_dispatch:
+    inputs:
+      allow_empty:
+        description: Begin with an empty list of bugs if the cache is gone
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -32,26 +37,57 @@ jobs:
         run: pip install 'reprise-harness[all] @ git+URL'  # the address of Reprise's repository
       # The known causes and their reproducers. A cache cannot be changed, so each night saves a new one.
       - uses: actions/cache/restore@v6
+        id: restore
         with:
           path: store/memory
           key: reprise-memory-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: reprise-memory-
+      # A restore that fails only warns. The night would forget its bugs, and its cache would hide the good one.
+      - name: Require the memory
+        id: memory
+        env:
+          RESTORED: ${{ steps.restore.outputs.cache-matched-key }}
+          ALLOW_EMPTY: ${{ inputs.allow_empty }}
+        run: |
+          if [ -n "$RESTORED" ]; then
+            exit 0
+          fi
+          rm -rf store/memory  # it may be half unpacked
+          if [ "$GITHUB_RUN_NUMBER.$GITHUB_RUN_ATTEMPT" != 1.1 ] && [ "$ALLOW_EMPTY" != true ]; then
+            problem="The list of bugs was not restored, so nothing was tested. Run this job again."
+            problem="$problem If the cache is gone, start the workflow by hand and let it begin with an empty list."
+            echo "$problem" >> "$GITHUB_STEP_SUMMARY"
+            echo "::error::$problem"
+            exit 1
+          fi
+          mkdir -p store/memory
+          printf 'This night begins with an empty list of bugs.\n\n' >> "$GITHUB_STEP_SUMMARY"
       - name: The night
         run: reprise nightly night.toml --store store  # the plan's `build` builds your program
         timeout-minutes: 110
       - uses: actions/cache/save@v6
-        if: always()  # above all when the night has failed
+        if: always() && steps.memory.outcome == 'success'  # above all when the night has failed
         with:
           path: store/memory
           key: reprise-memory-${{ github.run_id }}-${{ github.run_attempt }}
-      - name: What came of it
-        if: always()
-        run: |
-          night="$(ls -d store/nights/night/*/ | tail -n 1)"
-          sed 's/^/    /' "${night}summary.txt" >> "$GITHUB_STEP_SUMMARY"
+      - name: Show the summary
+        if: always() && steps.memory.outcome == 'success'
+        run: find store -maxdepth 4 -path 'store/nights/*/summary.txt' -exec sed 's/^/    /' {} + >> "$GITHUB_STEP_SUMMARY"
+      # An artifact refuses some names, and loses modes, links, hidden files and empty folders. An archive keeps them.
+      - name: Pack the store
+        if: always() && steps.memory.outcome == 'success'
+        run: tar --sparse --ignore-failed-read -czf store.tar.gz store
       - uses: actions/upload-artifact@v6
-        if: always()
+        if: always() && steps.memory.outcome == 'success'
         with:
-          name: night
-          path: store
+          name: night-${{ github.run_number }}-${{ github.run_attempt }}
+          path: store.tar.gz
           retention-days: 14
+      - name: Check that the memory was saved  # a save that fails only warns, too
+        uses: actions/cache/restore@v6
+        if: always() && steps.memory.outcome == 'success'
+        with:
+          path: store/memory
+          key: reprise-memory-${{ github.run_id }}-${{ github.run_attempt }}
+          lookup-only: true
+          fail-on-cache-miss: true

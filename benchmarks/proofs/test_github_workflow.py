@@ -1,0 +1,243 @@
+"""The shipped workflow for GitHub Actions, night after night, and the shipped line for cron.
+
+The steps come from the workflow's file. GitHub's actions have stand-ins, which behave as their
+sources and manuals say: a cache that fails only warns, and an artifact is a zip of plain files.
+"""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import zipfile
+from pathlib import Path
+
+import pytest
+import yaml
+
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.timeout(900), pytest.mark.lengthy]
+
+ROOT = Path(__file__).parents[2]
+INSTALLING = ("actions/setup-python", "Allow other systems", "Install Reprise")
+WITHOUT_ROOT = "" if os.geteuid() else "setpriv --reuid 65534 --regid 65534 --clear-groups"
+COMMIT = "git add -A && git -c user.name=test -c user.email=test@localhost commit -qm change"
+PLAN = """
+name = "night"
+build = "mkdir -p build && cc -o build/tally tally.c"
+shrink = "0s"
+
+[[entries]]
+name = "tally"
+run = "crash.toml"
+worlds = ["sim"]
+budget = "2m"
+"""
+SCENARIO = """
+workload = "counter"
+system = "./tally.py"
+concurrency = 2
+rate = 100.0
+time_limit_s = 0.5
+options = { read_percent = 20 }
+
+[[faults]]
+f = "episode"
+when = { kind = "at", time_s = 0.1 }
+value.steps = ["arm-disk n1 power before truncate log 1", "await-crash", "restore n1"]
+"""
+LITTER = """
+__attribute__((constructor)) static void litter(void) {
+    close(creat("started-12:00", 0644));
+    symlink("/nowhere", "current");
+}
+"""
+
+
+def upload(path, archive):
+    """Zip as the action does: without modes, links, hidden files and empty folders."""
+    files = [path] if path.is_file() else [one for one in path.rglob("*") if not one.is_dir()]
+    with zipfile.ZipFile(archive, "x") as zipped:
+        for file in files:
+            name = str(file.relative_to(path.parent))
+            assert not re.search(r'[":<>|*?\r\n]', name)
+            if "/." not in name:
+                zipped.writestr(name, file.read_bytes())
+
+
+class GitHub:
+    """Runs the job in the folder `top`, where ``origin`` is the repository."""
+
+    def __init__(self, top):
+        self.top = top
+        self.caches = []
+        self.number = 0
+
+    def shell(self, script, folder=".", **variables):
+        done = subprocess.run(
+            [*WITHOUT_ROOT.split(), "bash", "-ec", script],
+            cwd=self.top / folder,
+            env={"PATH": f"{self.top}/bin:{os.environ['PATH']}", "HOME": self.top, **variables},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        print(f"$ {script}\n{done.stdout}{done.stderr}")
+        return done
+
+    def job(self, *, broken="", allow_empty=""):
+        """Return the steps that have failed. The cache's "restore" or "save" may be `broken`."""
+        self.number += 1
+        self.work = self.top / f"work-{self.number}"
+        self.summary = self.top / f"summary-{self.number}"
+        self.broken = broken
+        self.values = {
+            "github.run_id": f"90{self.number}",
+            "github.run_number": str(self.number),
+            "github.run_attempt": "1",
+            "inputs.allow_empty": allow_empty,
+        }
+        workflow = yaml.safe_load((ROOT / "examples" / "github-nightly.yml").read_text())
+        failed = []
+        for step in workflow["jobs"]["night"]["steps"]:
+            name = step.get("name") or step["uses"].partition("@")[0]
+            if name not in INSTALLING and self._is_due(step, failed):
+                has_passed = self._step(step)
+                outcome = "success" if has_passed else "failure"
+                self.values[f"steps.{step.get('id')}.outcome"] = outcome
+                failed += [] if has_passed else [name]
+        shutil.rmtree(self.work)
+        return failed
+
+    def download(self):
+        """Unpack the artifact of the last job; return its store and the states of its causes."""
+        folder = f"download-{self.number}"
+        self.unzip(f"night-{self.number}-1.zip", folder)
+        self.shell("tar -xf store.tar.gz", folder).check_returncode()
+        store = self.top / folder / "store"
+        [results] = store.glob("nights/night/2*/results.json")
+        return store, [one["state"] for one in json.loads(results.read_text())["causes"]]
+
+    def unzip(self, archive, folder):
+        self.shell(f"{sys.executable} -m zipfile -e {archive} {folder}").check_returncode()
+
+    def _is_due(self, step, failed):
+        if "if" not in step:
+            return not failed
+        name, wanted = re.fullmatch(r"always\(\) && (\S+) == '(\w+)'", step["if"]).groups()
+        return self.values[name] == wanted
+
+    def _step(self, step):
+        given = {
+            name: re.sub(r"\$\{\{ (\S+) }}", lambda found: self.values[found[1]], str(value))
+            for name, value in (step.get("with", {}) | step.get("env", {})).items()
+        }
+        match step.get("uses", "").partition("@")[0]:
+            case "actions/checkout":
+                clone = f"git clone -q --depth 1 file://{self.top}/origin {self.work}"
+                self.shell(clone).check_returncode()
+            case "actions/cache/restore":
+                key = self._restore(given)
+                self.values[f"steps.{step.get('id')}.outputs.cache-matched-key"] = key
+                return bool(key) or given.get("fail-on-cache-miss") != "True"
+            case "actions/cache/save":
+                packed = self.shell(f"tar -cf ../{given['key']} {given['path']}", self.work)
+                if packed.returncode == 0 and self.broken != "save":
+                    self.caches.insert(0, given["key"])
+            case "actions/upload-artifact":
+                upload(self.work / given["path"], self.top / f"{given['name']}.zip")
+            case _:
+                given["GITHUB_STEP_SUMMARY"] = self.summary
+                given |= {"GITHUB_RUN_NUMBER": str(self.number), "GITHUB_RUN_ATTEMPT": "1"}
+                return self.shell(step["run"], self.work, **given).returncode == 0
+        return True
+
+    def _restore(self, given):
+        beginnings = (given["key"], *given.get("restore-keys", "").split())
+        key = next((one for one in self.caches if one.startswith(beginnings)), "")
+        if key and given.get("lookup-only") != "True":
+            self.shell(f"tar -xf ../{key}", self.work).check_returncode()
+            if self.broken == "restore":  # the download broke off
+                (self.work / given["path"] / "night" / "causes.json").unlink()
+                return ""
+        return key
+
+
+@pytest.fixture
+def github():
+    """A repository with a bug. The folders of pytest are closed to other users."""
+    with tempfile.TemporaryDirectory() as name:
+        top = Path(name)
+        top.chmod(0o755)
+        if WITHOUT_ROOT:
+            os.chown(top, 65534, 65534)
+        (top / "bin").mkdir()
+        start = f'#!/bin/sh\nPYTHONPATH={ROOT} exec {sys.executable} -P -m commands.cli "$@"\n'
+        (top / "bin" / "reprise").write_text(start)
+        (top / "bin" / "reprise").chmod(0o755)
+        github = GitHub(top)
+        if github.shell("reprise --version").returncode and WITHOUT_ROOT:
+            pytest.skip("only root can read this checkout or its Python")
+        github.shell("git init -q origin").check_returncode()
+        for file in ("tally.c", "tally.py"):
+            shutil.copy(ROOT / "tests" / "support" / "programs" / file, top / "origin")
+        texts = {"night.toml": PLAN, "crash.toml": SCENARIO, "bugs.h": f"#define TWICE\n{LITTER}"}
+        for file, text in texts.items():
+            (top / "origin" / file).write_text(text)
+        github.shell(COMMIT, "origin").check_returncode()
+        yield github
+
+
+def test_a_bug_is_remembered_across_a_failed_restore_and_its_run_replays(github):
+    """It is new, open and fixed in three nights, with only the cache between them."""
+    assert github.job() == ["The night"]
+    store, states = github.download()
+    assert states == ["new"]
+    assert "too high" in github.summary.read_text()
+
+    [litter] = store.glob("*/2*/nodes/n1/data/started-12%3A00")
+    run = litter.parents[3]
+    upload(run, github.top / "without-tar.zip")
+    github.unzip("without-tar.zip", "unzipped")
+    for copy in (run, f"unzipped/{run.name}"):
+        done = github.shell(f"reprise replay {copy} --json --quiet")
+        replayed = json.loads(done.stdout.splitlines()[-1])
+        assert (done.returncode, replayed["program_source"]) == (0, "kept")
+        assert (replayed["identical"], replayed["valid"]) == (True, False)
+
+    assert github.job(broken="restore") == ["Require the memory"]
+    assert "not restored" in github.summary.read_text()
+    assert len(github.caches) == 1
+
+    assert github.job() == ["The night"]
+    assert github.download()[1] == ["open"]
+
+    github.shell(f"sed -i /TWICE/d bugs.h && {COMMIT}", "origin").check_returncode()
+    assert github.job() == []
+    assert github.download()[1] == ["fixed"]
+
+
+def test_a_lost_cache_is_given_up_only_on_request(github):
+    """The job whose save has failed says so too."""
+    github.shell(f"sed -i /TWICE/d bugs.h && {COMMIT}", "origin").check_returncode()
+
+    assert github.job(broken="save") == ["Check that the memory was saved"]
+    assert github.job() == ["Require the memory"]
+    assert github.job(allow_empty="true") == []
+    assert "empty list" in github.summary.read_text()
+
+
+def test_the_mail_of_cron_tells_a_failed_pull_from_a_failed_night(github):
+    """Both have the exit code 1."""
+    [line] = re.findall(r"\* \* \* +(.*)", (ROOT / "examples" / "nightly.cron").read_text())
+    line = line.replace("/srv/mydb", "checkout").replace("/opt/reprise/", "")
+    line = line.replace("/var/lib/reprise", "../store")
+    github.shell("git clone -q origin checkout").check_returncode()
+
+    night = github.shell('sh -c "$LINE"', LINE=line)
+    shutil.rmtree(github.top / "origin")
+    no_night = github.shell('sh -c "$LINE"', LINE=line)
+
+    assert night.stdout.endswith("the night ended with exit code 1\n")
+    assert no_night.stdout == "git pull failed, so nothing was tested\n"
