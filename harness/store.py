@@ -23,12 +23,12 @@ from typing import Any, BinaryIO, Literal
 import msgspec
 
 from cluster.trace import Event
+from cluster.worlds.linux.portable_files import make_portable
 from cluster.worlds.linux.sparse_files import dig_holes
 from cluster.worlds.log_cutting import cut_logs
 from harness.errors import UserMistake
 from harness.history.journal import History, load_history
 from harness.old_traces import upgraded_event
-from harness.portable_files import make_portable
 from harness.run_result import RunResult
 from harness.version import FORMAT
 

@@ -68,6 +68,7 @@ EDGES = {
     ),
     "cluster/worlds/disks/loop_disk.py": "mounts real file systems",
     "cluster/worlds/linux/short_path.py": "a real folder, with a name that no other run has",
+    "cluster/worlds/linux/portable_files.py": "real files",
     "cluster/worlds/linux/sparse_files.py": "real files",
     "cluster/worlds/disks/written_files.py": "real files, and those that real processes have open",
     "cluster/worlds/disks/mounted/__main__.py": "a real process begins here",
@@ -91,7 +92,6 @@ EDGES = {
         "real files, and the numbers of errors and flags in os"
     ),
     "cluster/long_waits.py": "a timer that prints a line, and decides nothing",
-    "harness/portable_files.py": "real files",
     "cluster/user_cache.py": "a variable names the folder",
     "cluster/worlds/images/": "real files and mounts",
     "cluster/worlds/hosts/namespaces/": "real processes in namespaces of their own",

@@ -5,7 +5,7 @@ import stat
 
 import pytest
 
-from harness.portable_files import CHANGES_FILE
+from cluster.worlds.linux.portable_files import CHANGES_FILE
 from harness.store import RunFolder
 
 
