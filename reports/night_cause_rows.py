@@ -229,6 +229,9 @@ def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]
         sentences.append(f"It was not seen tonight, but is not yet fixed. {_clean_runs(cause)}")
     elif not is_seen:
         sentences.append("It was not seen tonight, but the program last tested is one that had it.")
+    is_as_before = not is_seen or cause.first_seen.program == cause.last_seen.program
+    if cause.state == "open" and is_as_before and not cause.has_changed:
+        sentences.append(f"Compared, and unchanged: {cause.program.words}.")
     if cause.problem and not is_seen:
         sentences.append(f"Its reproducer gave no result: {cause.problem}")
     return sentences
@@ -238,7 +241,7 @@ def _clean_runs(cause: KnownCause) -> str:
     if cause.search.is_exhaustive:
         if cause.search.clean:
             return "A complete exploration did not have it."
-        return "That needs a complete exploration with the same faults."
+        return "That needs a complete exploration with the same faults, and time for all losses."
     counts = [(cause.reproducer.clean, needed_of_reproducer(cause), "reproducer")]
     if of_search := needed_of_search(cause):
         counts.append((cause.search.clean, of_search, "entry"))

@@ -108,6 +108,7 @@ EDGES = {
     "cluster/worlds/guard_process.py": "waits for the end of another process",
     "cluster/worlds/linux/cleanup.py": "ends real processes",
     "cluster/worlds/linux/entering.py": "real mounts",
+    "cluster/worlds/linux/open_watch.py": "system calls",
     "cluster/worlds/log_tail.py": "real files",
     "cluster/worlds/ssh_agent.py": "the process that keeps a node on its host",
     "cluster/systems/": "clients of other programs",

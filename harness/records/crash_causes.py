@@ -31,6 +31,8 @@ NOT_HANDLED: Final = "error not handled"
 NO_RECOVERY: Final = "no recovery"
 KINDS_OF_A_CRASH: Final = (NOT_SYNCED, REORDERED, NOT_ATOMIC)
 """One loss can be of several of these, depending on the point at which it does harm."""
+FOR_LACK_OF_TIME = "for lack of time"
+"""How a line of `Exploration.left_out` ends if a longer budget would remove it."""
 CAUSE_KINDS: Final = (*KINDS_OF_A_CRASH, NOT_HANDLED, NO_RECOVERY)
 
 STATE_KINDS: Final = {

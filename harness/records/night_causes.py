@@ -93,7 +93,8 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     def once_included(self, seen: SeenCause, program: Program) -> bool:
         """Return whether `seen` was a part of this cause, until signatures told them apart."""
         is_former = seen.rough is not None and seen.rough == self.former
-        return self.example.has(seen.rough) or (is_former and program.hash in self.bad_programs)
+        is_bad = not {program.hash, program.hash_of_parts}.isdisjoint(self.bad_programs)
+        return self.example.has(seen.rough) or (is_former and is_bad)
 
     def is_accepted_by(self, accept: Sequence[str] | None) -> bool:
         """Return whether these lines accept it. Without lines to compare, it keeps its state."""
@@ -328,7 +329,12 @@ class _EntryNight:
             program = observation.program
             if not cause.program.parts:  # its run is gone, so changes count from now on
                 cause = replace(cause, program=program)
-            changed = program.differs_from(cause.program) and program.hash not in cause.bad_programs
+            differs = program.differs_from(cause.program)
+            known_as = program.hash if cause.program.contents else program.hash_of_parts
+            changed = differs and known_as not in cause.bad_programs
+            if program.contents and not differs:  # it is the same one, and more may be known of it
+                contents = program.contents.joined(cause.program.contents or program.contents)
+                cause = replace(cause, program=replace(cause.program, contents=contents))
             cause = _counted(replace(cause, has_changed=changed), observation, hits=0)
         if cause.state == "fixed" and cause.has_changed:
             return cause
@@ -364,6 +370,7 @@ def _counted(cause: KnownCause, observation: Observation, hits: int) -> KnownCau
         if hits or (search.hits and is_comparable):
             # An accepted cause with the same signature can hide this one in a run that passes.
             hidden = sum(one.hits for one in observation.seen if cause.stands_for(one))
+            hidden += observation.without_evidence.get(cause.signature, 0)
             own = replace(own, hits=hits, clean=max(0, own.clean - hidden))
             search = _added(search, own, has_changed=cause.has_changed)
     if not cause.has_changed:

@@ -17,6 +17,7 @@ from harness.checkers.old_causes import cause_from_entry, cause_from_words
 from harness.checkers.signature import NOT_STORED, Cause
 from harness.checkers.traits import Promise
 from harness.records.crash_causes import CAUSE_KINDS
+from harness.records.night_contents import Contents
 
 
 class Commit(msgspec.Struct, frozen=True):
@@ -36,12 +37,26 @@ class Program(msgspec.Struct, frozen=True):
     """What was tested: the hash or version of each file and image, and the entry's options."""
 
     parts: dict[str, str] = {}
+    """All that earlier releases knew. It is compared if one of two programs has no `contents`."""
     options: dict[str, Any] = {}
+    contents: Contents | None = None
 
     @property
     def hash(self) -> str:
         """One hash of all; empty if no run has told what the program is."""
+        if self.contents is None:
+            return self.hash_of_parts
+        return digest([self.contents.hashes, _without_folders(self.options)])
+
+    @property
+    def hash_of_parts(self) -> str:
+        """The hash that earlier releases gave it."""
         return digest([self.parts, _without_folders(self.options)]) if self.parts else ""
+
+    @property
+    def words(self) -> str:
+        """What is compared."""
+        return (self.contents or Contents(others=self.parts)).words
 
     def differs_from(self, other: Program) -> bool:
         """Return whether the program is known to have changed.
@@ -52,6 +67,8 @@ class Program(msgspec.Struct, frozen=True):
             return False
         if _without_folders(self.options) != _without_folders(other.options):
             return True
+        if self.contents and other.contents:
+            return self.contents.differs_from(other.contents)
         return any(other.parts.get(name, part) != part for name, part in self.parts.items())
 
 
@@ -134,6 +151,8 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """The entry's own runs, unless it repeats the same seeds every night."""
     reproduced: dict[str, Sample] = {}
     """Signature -> the runs of its reproducer."""
+    without_evidence: dict[str, int] = {}
+    """Signature -> the clean runs of `search` that lacked its faults or its rule."""
     problems: dict[str, str] = {}
     """Signature -> why its reproducer gave no result."""
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -37,6 +38,16 @@ def options_in(scenario: Mapping[str, Any]) -> dict[str, Any]:
 def program_parts(run: RunFolder) -> dict[str, str]:
     """Return `Program.parts` as far as a stored run tells them."""
     results, project = run.read_results(), read_project(run.path)
+    parts = parts_in_results(results)
+    if project and results.system:
+        named = project.files.keys() - {*project.only_watched}
+        root = os.path.commonpath([Path(name).parent for name in (project.main, *named)])
+        parts |= {str(Path(name).relative_to(root)): project.files[name] for name in sorted(named)}
+    return parts
+
+
+def parts_in_results(results: RunResult) -> dict[str, str]:
+    """Return the versions, images and executables of a run."""
     if not results.system:
         return {"reference cluster": results.code_version}
     parts = {"system": f"{results.system} {results.program}".strip()}
@@ -47,7 +58,7 @@ def program_parts(run: RunFolder) -> dict[str, str]:
         is_one_file = name.startswith("library ") and (".so" in name or name.endswith(".jar"))
         if is_one_file or name.startswith("program "):
             parts[name] = part
-    return parts | (project.files if project else {})
+    return parts
 
 
 def finding_with(signature: str, results: RunResult) -> Finding | None:

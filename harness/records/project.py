@@ -40,6 +40,16 @@ class Project(msgspec.Struct, frozen=True, kw_only=True):
     """The folders from which modules were imported only because they were on Python's path."""
     deployment: DeploymentRecord | None = None
     """Of a compose file."""
+    is_observed: bool = False
+    """Whether all that nodes have opened is known."""
+    only_watched: list[str] = []
+    """The `files` that nothing names, but that nodes in real time have opened."""
+    listed: list[str] = []
+    """The folders that nodes have opened."""
+    written: list[str] = []
+    """The files that have changed during the run."""
+    installed: list[str] = []
+    """The absolute paths of the packages, executables and libraries that nodes have opened."""
 
 
 def read_project(run: Path) -> Project | None:

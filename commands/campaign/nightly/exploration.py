@@ -15,11 +15,14 @@ from cluster.command_name import REPRISE
 from commands.campaign.explore.program.exploration import Request
 from commands.campaign.explore.program.request import request_for
 from commands.campaign.explore.program.storing import explore_and_store
+from commands.campaign.nightly.contents import tracked_hash
+from commands.campaign.nightly.observer import never_the_program
 from commands.campaign.project.files import hash_of
 from commands.campaign.run.progress import no_progress
 from harness.errors import UserMistake
-from harness.records.crash_causes import Exploration
+from harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
 from harness.records.night_causes import KnownCause
+from harness.records.night_contents import TRACKED, Contents
 from harness.records.night_evidence import Observation, Program, Sample, digest
 from harness.records.night_memory import OWN_RUNS, causes_of_step, observation_file
 from harness.records.night_plan import Step
@@ -52,7 +55,7 @@ def explore_entry(
     os.chdir(step.folder)
     exploration = explore_and_store(request_of(step), store, no_progress)
     known = causes_of_step(step.name, folder)
-    observation = msgspec.json.encode(_observation(step, exploration, known))
+    observation = msgspec.json.encode(_observation(step, exploration, known, store))
     write_atomically(observation_file(folder, OWN_RUNS), observation)
     show(exploration)
     failing = [cause for cause in exploration.causes if not cause.accepted]
@@ -83,7 +86,9 @@ def explore_entry(
     )
 
 
-def _observation(step: Step, exploration: Exploration, known: Sequence[KnownCause]) -> Observation:
+def _observation(
+    step: Step, exploration: Exploration, known: Sequence[KnownCause], store: Path
+) -> Observation:
     """An exploration needs no reproducers: if it comes to its end, it has tried their states."""
     explore = step.explore
     assert explore is not None
@@ -100,11 +105,23 @@ def _observation(step: Step, exploration: Exploration, known: Sequence[KnownCaus
     parts["options"] = digest([explore.names, explore.zeros, explore.exempt])
     # With fewer kinds of fault, a pass says nothing about the causes of the others.
     faults = digest([explore.only, explore.depth, explore.errors])
+    # Only the writes of its steps are recorded, so the tracked files count too.
+    tracked = tracked_hash(Path.cwd(), never_the_program(step, store))
+    others = {f"the {name} of the exploration": parts[name] for name in ("commands", "options")}
+    contents = Contents(
+        files={
+            name: parts[name] for name in sorted(files - {"commands", "options"}) if name in parts
+        },
+        others=others | ({TRACKED: tracked} if tracked else {}),
+    )
+    is_clean = is_complete and not any(
+        one.endswith(FOR_LACK_OF_TIME) for one in exploration.left_out
+    )
     return Observation(
         entry=step.name,
         commit=step.commit,
-        program=Program(parts),
+        program=Program(parts, contents=contents),
         accept=accepted if is_complete else None,
         seen=seen,
-        search=Sample(source=faults, runs=1, clean=int(is_complete), is_exhaustive=True),
+        search=Sample(source=faults, runs=1, clean=int(is_clean), is_exhaustive=True),
     )

@@ -7,23 +7,44 @@ still remembers what it has found.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import cached_property
 from pathlib import Path
 
 import msgspec
 from msgspec.structs import replace
 
+from commands.campaign.nightly.contents import Gatherer
 from commands.campaign.run.places import prepared_image_ids
 from commands.campaign.search.run_record import COUNTED, TRIAL, RunRecord
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.run.crash_facts import struck_kinds
 from harness.checkers.signature import Cause
 from harness.code_version import environment
+from harness.errors import HarnessError
+from harness.records.fix_evidence import Lack, missing_evidence
+from harness.records.night_causes import KnownCause
 from harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
-from harness.records.night_memory import read_observation
+from harness.records.night_folder import NightFolder
+from harness.records.night_memory import (
+    causes_of_step,
+    memory_folder,
+    observation_file,
+    read_observation,
+)
 from harness.records.night_plan import Step
-from harness.records.night_sightings import SCENARIO_KEYS, options_in, program_parts, seen_in
+from harness.records.night_sightings import (
+    SCENARIO_KEYS,
+    options_in,
+    program_parts,
+    seen_in,
+    shrunk_for,
+)
+from harness.records.project import read_project
+from harness.run_result import RunResult
 from harness.scenario import Scenario
-from harness.store import RunFolder, write_atomically
+from harness.store import RunFolder, open_run, write_atomically
 
 
 def causes_in(record: RunRecord) -> list[SeenCause]:
@@ -44,6 +65,27 @@ def causes_in(record: RunRecord) -> list[SeenCause]:
 def is_clean(record: RunRecord) -> bool:
     """Return whether a run has passed after its faults had struck and its data was read back."""
     return record.valid is True and record.is_complete
+
+
+def lack_of(
+    record: RunRecord, cause: KnownCause, failed: RunResult, *, has_exact_faults: bool
+) -> Lack | None:
+    """Return why a clean run says nothing about `cause`, see `missing_evidence`."""
+    checkers = {name: {"valid": True} for name in record.user_checkers}
+    passed = RunResult.of({"facts": record.facts, "checkers": checkers, "nodes": failed.nodes})
+    return missing_evidence(cause.example.cause, failed, passed, has_exact_faults=has_exact_faults)
+
+
+def reproducer_of(cause: KnownCause, places: Sequence[Path]) -> RunFolder:
+    """Return the reproducer from the first of `places` that has it. Raises HarnessError."""
+    folders = [place / cause.example.run for place in places]
+    run = open_run(next((one for one in folders if one.exists()), folders[-1]))
+    return shrunk_for(run, cause.signature) or run
+
+
+def never_the_program(step: Step, store: Path) -> list[Path]:
+    """Return the store and the file of accepted causes."""
+    return [Path(one).resolve() for one in (store, step.accept) if one]
 
 
 def with_run(sample: Sample, seed: int, *, is_hit: bool, is_clean: bool) -> Sample:
@@ -70,6 +112,16 @@ class Observer:
         earlier = read_observation(file) if file.exists() else Observation(entry=step.name)
         self._seen = {(one.cause, one.is_accepted): one for one in earlier.seen}
         self._parts = dict(earlier.program.parts)
+        self._contents = earlier.program.contents
+        self._night = NightFolder(file.parents[2])
+        self._known = causes_of_step(step.name, file.parent)
+        known = [self._contents, *(cause.program.contents for cause in self._known)]
+        self._gatherer = Gatherer(
+            [*filter(None, known)],
+            never_the_program(step, self._night.store),
+            _written_so_far(file.parent),
+        )
+        self._without_evidence: Counter[str] = Counter()
         self._hits: Counter[tuple[Cause, bool]] = Counter()
         budget_s = step.budget_s if step.kind == "search" else 0.0
         self._search = Sample(source=_settings(step, scenario), budget_s=budget_s)
@@ -79,7 +131,18 @@ class Observer:
     @property
     def program(self) -> Program:
         """What the runs so far have tested."""
-        return Program(self._parts, self.options)
+        return Program(self._parts, self.options, self._contents)
+
+    @cached_property
+    def _failures(self) -> list[tuple[KnownCause, RunResult]]:
+        """The known causes whose reproducers still exist, with the results of these."""
+        store, failures = self._night.store, []
+        places = [memory_folder(store, self._night.path.parent.name) / "runs", store]
+        for cause in self._known:
+            if cause.example.can_run:
+                with suppress(HarnessError, OSError):
+                    failures.append((cause, reproducer_of(cause, places).read_results()))
+        return failures
 
     def add_own_run(self, record: RunRecord) -> None:
         """Count a run of the entry itself."""
@@ -87,6 +150,9 @@ class Observer:
         if record.state == COUNTED:
             clean = is_clean(record) and bool(struck_kinds(record.facts))
             self._search = with_run(self._search, record.seed, is_hit=False, is_clean=clean)
+            for cause, failed in self._failures if clean else ():
+                if lack_of(record, cause, failed, has_exact_faults=bool(self._scenario.faults)):
+                    self._without_evidence[cause.signature] += 1
             self._hits.update({(one.cause, one.is_accepted) for one in causes})
         for seen in causes:
             self.add_cause(seen, record.run)
@@ -113,7 +179,14 @@ class Observer:
         folder = RunFolder(Path(run))
         if not run or not folder.results.exists():
             return False
-        self._parts |= program_parts(folder) | prepared_image_ids()
+        self._parts |= program_parts(folder)
+        images = prepared_image_ids()
+        for source, image in images.items():
+            self._parts[f"image {source.image or source.dockerfile or source.install}"] = image
+        if (results := folder.read_results()).system:
+            self._gatherer.add_run(results, read_project(folder.path))
+            self._gatherer.add_images(images)
+            self._contents = self._gatherer.contents()
         return True
 
     def write(self) -> None:
@@ -126,9 +199,17 @@ class Observer:
             seen=tuple(replace(one, hits=self._hits[key]) for key, one in self._seen.items()),
             search=self._search if self._step.fresh and self._search.runs else None,
             reproduced=self.reproduced,
+            without_evidence={**self._without_evidence},
             problems=self.problems,
         )
         write_atomically(self._file, msgspec.json.encode(observation))
+
+
+def _written_so_far(step: Path) -> set[str]:
+    """Return the files that have changed during the earlier parts of an entry's work."""
+    files = step.glob(observation_file(step, "*").name)
+    programs = [read_observation(file).program for file in files]
+    return {name for one in programs if one.contents for name in one.contents.written}
 
 
 def _settings(step: Step, scenario: Scenario) -> str:

@@ -16,20 +16,26 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from commands.campaign.nightly.observer import Observer, causes_in, is_clean, with_run
+from commands.campaign.nightly.observer import (
+    Observer,
+    causes_in,
+    is_clean,
+    lack_of,
+    reproducer_of,
+    with_run,
+)
 from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.run_record import COUNTED, NOT_STARTED, RunRecord
 from commands.campaign.search.runner import Order, Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare
-from harness.checkers.run.crash_facts import has_struck_alike
 from harness.checkers.signature import Cause
 from harness.errors import HarnessError, RunFailed, UserMistake
 from harness.records.failure_cause import causes_of, fails_for
 from harness.records.night_causes import KnownCause, needed_of_reproducer
 from harness.records.night_evidence import Sample, SeenCause
-from harness.records.night_sightings import SCENARIO_KEYS, shrunk_for
+from harness.records.night_sightings import SCENARIO_KEYS
 from harness.scenario import (
     EPISODE_RULES,
     FIRST_RULES,
@@ -39,7 +45,7 @@ from harness.scenario import (
     Scenario,
     load_scenario,
 )
-from harness.store import RunFolder, open_run
+from harness.store import RunFolder
 
 RATE_HITS: Final = 5
 RATE_RUNS_MAX: Final = 200
@@ -127,8 +133,8 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
 
     def _runs(self, cause: KnownCause, *, is_seen: bool) -> Iterator[RunRecord]:
         """Run the reproducer of `cause` as often as it needs, and yield after each run."""
-        run = self._stored_run(cause)
-        failed = run.read_results().facts
+        run = reproducer_of(cause, self.places)
+        failed = run.read_results()
         original, repeatable = self._attempts(cause, run)
         if not is_seen:
             record = self._run_once(run, original)
@@ -142,22 +148,16 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             is_hit = self._shows(record, cause)
             is_seen = is_seen or is_hit
             may_hide = any(map(cause.stands_for, causes_in(record)))
-            # Random faults differ from seed to seed, and the run itself demands that they strike.
-            has_struck = not repeatable.faults or has_struck_alike(record.facts, failed)
-            clean = is_clean(record) and has_struck and not may_hide
+            lack = lack_of(record, cause, failed, has_exact_faults=bool(repeatable.faults))
+            clean = is_clean(record) and not lack and not may_hide
             sample = with_run(sample, seed, is_hit=is_hit, is_clean=clean)
             self.observer.reproduced[cause.signature] = sample
             yield record
         if sample.runs and not (is_seen or sample.clean):
-            reason = "a fault did not strike, or no data was read back"
+            reason: str = lack or "a fault did not strike, or no data was read back"
             if record.causes:
                 reason = record.causes[0].words
             self.observer.problems[cause.signature] = f"{sample.runs} runs proved nothing: {reason}"
-
-    def _stored_run(self, cause: KnownCause) -> RunFolder:
-        folders = [place / cause.example.run for place in self.places]
-        run = open_run(next((one for one in folders if one.exists()), folders[-1]))
-        return shrunk_for(run, cause.signature) or run
 
     def _attempts(self, cause: KnownCause, run: RunFolder) -> tuple[Attempt, Scenario]:
         """Return the `run` that has failed, and the scenario that repeats it with other seeds."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 from functools import cache
 from hashlib import file_digest
 from pathlib import Path
@@ -72,6 +73,22 @@ def source_of(path: Path) -> Path:
     if path.parent.name == "__pycache__" and path.suffix == ".pyc":
         return path.parent.with_name(path.name.partition(".")[0] + ".py")
     return path
+
+
+def is_cache(name: Path) -> bool:
+    """Return whether a file is one that tools keep for themselves. `name` begins at its project."""
+    return any(
+        part in ("__pycache__", ".git") or (part.startswith(".") and part.endswith("cache"))
+        for part in name.parts
+    )
+
+
+def was_written(path: Path, since_ns: int) -> bool:
+    """Return whether a file, or the list of a folder, has changed since then, unless that is 0."""
+    try:
+        return 0 < since_ns <= path.stat().st_mtime_ns <= time.time_ns()
+    except (OSError, ValueError):
+        return False
 
 
 def hash_of(path: Path) -> str:

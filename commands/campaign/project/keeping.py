@@ -17,10 +17,18 @@ from cluster.systems.compose.deployment import Deployment
 from cluster.systems.compose.record import record_of
 from cluster.systems.compose.settings import python_client
 from commands.campaign.project.extensions import extension_files
-from commands.campaign.project.files import hash_of, is_readable
+from commands.campaign.project.files import (
+    hash_of,
+    is_cache,
+    is_installed,
+    is_readable,
+    source_of,
+    was_written,
+)
+from commands.campaign.project.libraries import installed_among
 from commands.campaign.project.modes import restore_modes
 from commands.campaign.project.private_files import keys_of, private_among
-from commands.campaign.project.references import References
+from commands.campaign.project.references import FILES_MAX, References
 from commands.campaign.project.systems import is_file
 from harness.records.project import COPIES, Project, has_project, read_project, write_project
 from harness.scenario import Scenario
@@ -37,6 +45,12 @@ class Used(msgspec.Struct, frozen=True, kw_only=True):
     """The commands of nodes and clients, each followed by the values of its variables."""
     opened: Sequence[str] = ()
     """The files that a simulation saw executed or opened."""
+    watched: Sequence[str] = ()
+    """The same in real time. Both may also name folders."""
+    is_observed: bool = False
+    """Whether these are all that nodes have opened."""
+    began_ns: int = 0
+    """When the run began, by `time.time_ns`."""
     deployment: Deployment | None = None
     secrets: Secrets = Secrets()
     """A file that has one of their keys is not copied; a build may have put it there."""
@@ -89,7 +103,14 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
     # These are not followed: a container cannot reach a file that it was not given.
     for name in used.deployment.files if used.deployment else ():
         found.add(name)
+    named = {*found.files}
+    for file in _only_read(used.watched, used, main, run):
+        found.add(file)
     files = [one for one in found.files if _belongs(one, main) and not one.is_relative_to(run)]
+    read = [] if used.deployment else _only_read([*used.opened, *used.watched], used, main, run)
+    folders = [one for one in read if os.path.isdir(one) and _belongs(one, main)]  # noqa: PTH112 - never raises
+    listed = [one for one in folders if not is_installed(one / "file", main.parent)]
+    written = _written([*files, *map(Path, used.watched)], used, main, run) - {*own}
     root = Path(os.path.commonpath([file.parent for file in (main, *files)]))
 
     private = private_among(sorted({*files} - {main}), used.deployment, keys_of(used.secrets, main))
@@ -107,7 +128,37 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
         extensions={name: relative(file) for name, file in extensions.items() if file in files},
         python_path=[relative(one) for one in found.python_path_used if one.is_relative_to(root)],
         deployment=record_of(used.deployment, Path(scenario.system)) if used.deployment else None,
+        is_observed=used.is_observed and len(found.files) < FILES_MAX,
+        only_watched=sorted(relative(file) for file in files if file not in named),
+        listed=[os.path.relpath(folder, root) for folder in listed],
+        written=sorted(os.path.relpath(file, root) for file in written),
+        installed=installed_among({*read} - {*files}),
     )
+
+
+def _only_read(names: Iterable[str], used: Used, main: Path, run: Path) -> list[Path]:
+    """Return the paths among `names` that are neither caches nor made by the run."""
+    of_run = f"{run.resolve()}/"
+    paths = {source_of(Path(os.path.normpath(name))) for name in names}
+    return [
+        path
+        for path in sorted(paths)
+        if not f"{path}/".startswith(of_run)
+        and not was_written(path, used.began_ns)
+        and (is_installed(path, main.parent) or not is_cache(Path(os.path.relpath(path, main))))
+    ]
+
+
+def _written(paths: Iterable[Path], used: Used, main: Path, run: Path) -> set[Path]:
+    """Return the files of the project among `paths` that have changed during the run."""
+    changed = [path for path in paths if was_written(path, used.began_ns) and is_readable(path)]
+    return {
+        file
+        for file in changed
+        if _belongs(file, main)
+        and not file.is_relative_to(run.resolve())
+        and not is_cache(Path(os.path.relpath(file, main)))
+    }
 
 
 def _resolved(file: str | Path) -> Path:

@@ -1,10 +1,11 @@
-"""Name the installed programs and libraries that took part in a simulated run, with their hashes.
+"""Name the installed programs and libraries that took part in a run, with their hashes.
 
 If a replay differs, these say whether that has a reason. What no guest opened does not count.
 """
 
 from __future__ import annotations
 
+import os
 import re
 from collections import defaultdict
 from collections.abc import Iterable
@@ -13,10 +14,19 @@ from pathlib import Path
 from typing import Final
 
 from cluster.ledger import legible
-from commands.campaign.project.files import PACKAGE_FOLDERS, hash_of, is_ours, source_of
+from commands.campaign.project.files import (
+    PACKAGE_FOLDERS,
+    hash_of,
+    is_ours,
+    is_readable,
+    source_of,
+)
+from commands.campaign.project.packages import package_of
+from commands.campaign.project.references import SCRIPTS
 
 PROGRAM, LIBRARY, SYSTEM_FILE = "program ", "library ", "the system's file"
 """How keys of `RunResult.environment` begin that stand for a part of the program."""
+_OF_PYTHON: Final = re.compile(r"/lib(64)?/python3[.\d]*/")
 _CODE: Final = re.compile(r"\.(py|jar|so(\.\d+)*)$")
 
 
@@ -37,6 +47,21 @@ def library_hashes(opened: Iterable[str]) -> dict[str, str]:
         LIBRARY + legible(name): sha256("".join(sorted(hashes)).encode()).hexdigest()[:12]
         for name, hashes in sorted(parts.items())
     }
+
+
+def installed_among(files: Iterable[Path]) -> list[str]:
+    """Return the packages, executables and libraries to which `files` belong, except Reprise's."""
+    found = set()
+    for file in files:
+        if is_ours(file) or not is_readable(file):
+            continue
+        if top := package_of(file):
+            found.add(top)
+        elif _OF_PYTHON.search(str(file)):  # its executable stands for these
+            continue
+        elif _CODE.search(file.name) or file.suffix in SCRIPTS or os.access(file, os.X_OK):
+            found.add(file.resolve())
+    return sorted(filter(str.isprintable, map(str, found)))
 
 
 def _library_of(path: Path) -> str:

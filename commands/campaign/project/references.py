@@ -1,7 +1,7 @@
 """Follow commands to the files that they name, and these to the files that they import or name.
 
-Nodes in real time are not traced, so this reading is all that is known about their files. In
-simulation it adds what the program would open with another seed.
+This finds what a copy of the project needs beside the files that nodes were seen to open: those of
+clients, of containers, and of other seeds. Workers get these files before their first run.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from commands.campaign.project.files import hash_of, is_installed, is_readable, 
 FILES_MAX: Final = 5_000
 _SCRIPT_BYTES_MAX: Final = 1 << 20
 _ELF: Final = b"\x7fELF"
-_SCRIPTS: Final = (".sh", ".bash", ".js", ".mjs", ".cjs", ".ts", ".rb", ".lua", ".pl", ".php")
+SCRIPTS: Final = (".sh", ".bash", ".js", ".mjs", ".cjs", ".ts", ".rb", ".lua", ".pl", ".php")
 """Languages whose files are searched for words that name files."""
 _LEFT_OUT: Final = ("", ".js", ".ts", "/index.js", ".rb", ".lua")
 """What an import in one of these may leave out of the name of a file."""
@@ -96,7 +96,7 @@ class References:
                     self.add(library)
             elif file.suffix == ".py" or (text[:2] == b"#!" and b"python" in text.split(b"\n")[0]):
                 self._follow_python(file, text)
-            elif file.suffix in _SCRIPTS or text[:2] == b"#!" or "Dockerfile" in file.name:
+            elif file.suffix in SCRIPTS or text[:2] == b"#!" or "Dockerfile" in file.name:
                 for token in _PATH.findall(_COMMENT.sub("", os.fsdecode(text))):
                     for ending in _LEFT_OUT:
                         # The slash follows a variable, as in "$here/server".

@@ -102,10 +102,10 @@ def make_hosts(
 
 _images: dict[ImageSource, str] = {}
 """The images of systems that this process has built."""
-_image_ids: dict[str, str] = {}
+_image_ids: dict[ImageSource, str] = {}
 
 
-def prepared_image_ids() -> dict[str, str]:
+def prepared_image_ids() -> dict[ImageSource, str]:
     """Return the ids of these images. A tag stays the same when its image changes."""
     return dict(_image_ids)
 
@@ -122,8 +122,7 @@ def image_builder() -> Iterator[tuple[DockerClient, str]]:
 def _prepared_image(say: Say, source: ImageSource) -> str:
     with image_builder() as (client, base):
         _images[source] = system_image(client, source, base, say)
-        name = source.image or source.dockerfile or source.install
-        _image_ids[f"image {name}"] = str(client.images.get(_images[source]).id)
+        _image_ids[source] = str(client.images.get(_images[source]).id)
         return _images[source]
 
 

@@ -85,6 +85,8 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """Those that are not accepted, the main one first. `cause` and `further_causes` are their
     texts, which is all that earlier releases stored.
     """
+    user_checkers: tuple[str, ...] = ()
+    """The names of the user's own checkers that have judged it."""
 
     def __post_init__(self) -> None:
         if self.causes:
@@ -163,6 +165,7 @@ def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptRes
         sightings=tuple(results.sightings),
         is_complete=results.is_complete,
         is_masked=results.is_masked,
+        user_checkers=tuple(name for name, one in results.checkers.items() if one.user_defined),
     )
     needs_more_time = results.needs_more_time and not results.is_cut_off
     return AttemptResult(attempt, record, [], {}, results.checkers, needs_more_time)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import time
+from contextlib import closing
 from difflib import get_close_matches
 from functools import partial
 from pathlib import Path
@@ -27,6 +29,7 @@ from cluster.systems.services import (
 )
 from cluster.systems.system import System, changes_members
 from cluster.worlds.hosts.docker.compose_host import limit_of_power_losses
+from cluster.worlds.hosts.namespaces.opened_files import OpenedFiles
 from cluster.worlds.hosts.namespaces.unprivileged import try_isolation
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.platforms import require_simulator
@@ -193,9 +196,12 @@ def execute_system(
     system = system_with_options(load_system_of(scenario), scenario)
     scenario = store_scenario(scenario, folder)
     plans: list[SystemPlan] = []
-    world = partial(_world, scenario, system, folder.path, reach)
+    runs_here = scenario.world == "local" and not deployment_in(system)
+    opened, began_ns = OpenedFiles(can_watch=runs_here), time.time_ns()
+    world = partial(_world, scenario, system, folder.path, reach, opened.file)
     tape = Tape(scenario.seed)
     with (
+        closing(opened),
         offering_another_world(scenario, try_system),
         LogWatch(folder.path, all_nodes(system, scenario.nodes)) as logs,
     ):
@@ -203,11 +209,14 @@ def execute_system(
     logs.store(observed.began_ns)
     plans = plans or [plan_system(scenario, tape, system, all_methods(scenario.workload))]
     finished = judge_system(plans[0], system, observed)
-    if scenario.world == "local" and not deployment_in(system):
+    if runs_here:
         # An installed program is no file of the project, and can change under the same version.
         programs = [shutil.which(command[0]) for command in observed.commands if command]
         finished.results["environment"] |= program_hashes(filter(None, programs))
-    return msgspec.structs.replace(finished, replayable=finished.results.valid is False)
+    used = msgspec.structs.replace(
+        finished.used, watched=opened.paths, is_observed=opened.is_complete, began_ns=began_ns
+    )
+    return msgspec.structs.replace(finished, used=used, replayable=finished.results.valid is False)
 
 
 def judge_system(
@@ -287,14 +296,16 @@ def store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:
     return scenario
 
 
-def _world(scenario: Scenario, system: System, path: Path, reach: SshAccess | None) -> SystemWorld:
-    rule = name_rule(scenario)
+def _world(
+    scenario: Scenario, system: System, path: Path, reach: SshAccess | None, opened: str = ""
+) -> SystemWorld:
+    options = {"name_rule": name_rule(scenario), "zeros": scenario.zeros, "seed": scenario.seed}
+    if opened:
+        options["opened"] = opened
     return SystemWorld(
         system,
         all_nodes(system, scenario.nodes),
-        hosts=make_hosts(
-            scenario, system, path, reach, name_rule=rule, zeros=scenario.zeros, seed=scenario.seed
-        ),
+        hosts=make_hosts(scenario, system, path, reach, **options),
         folder=path,
         name=scenario.world,
         first_versions=first_versions(system, scenario),

@@ -7,6 +7,7 @@ import pickle
 import platform
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache, partial
 from hashlib import blake2b
@@ -246,7 +247,7 @@ def simulate_system(
     A failure is run `twice` if asked; if the second run differs, it stays one, with a finding about
     that. The second run takes the stacks at armed crashes, and so does a run `with_stacks`.
     """
-    taker = StackTaker()
+    taker, began_ns = StackTaker(), time.time_ns()
     if folder is not None:
         scenario = store_scenario(scenario, folder)
     path = str(folder.path) if folder else ""
@@ -293,7 +294,13 @@ def simulate_system(
         finished = msgspec.structs.replace(finished, stacks=taker.stacks)
     opened = [path for path in (*ending.executed, *ending.opened) if path.startswith("/")]
     commands = [as_now(command, moves) for command in finished.used.commands]
-    used = msgspec.structs.replace(finished.used, opened=opened, commands=commands)
+    used = msgspec.structs.replace(
+        finished.used,
+        opened=opened,
+        commands=commands,
+        is_observed=not finished.used.deployment,
+        began_ns=began_ns,
+    )
     return msgspec.structs.replace(finished, results=results, cpu_parts=ending.cpu_parts, used=used)
 
 

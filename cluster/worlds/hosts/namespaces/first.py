@@ -4,7 +4,7 @@ The first line of standard input is an `Order`, by `marshal` in hexadecimal digi
 makes the namespaces and starts the program in them. Its two processes:
 
 * the outer one waits until every process of the namespace has ended, then exits; if the harness is
-  gone, it removes the control group first;
+  gone, it removes the control group first. Meanwhile it notes the files that they open;
 * the inner one has the number 1 there. It ends with the program, at the end of standard input (the
   harness has exited) or by SIGKILL, and the kernel then kills all that is left.
 
@@ -27,12 +27,13 @@ import sys
 TYPE_CHECKING = False
 """As in `typing`, whose import would take a third of the start."""
 if TYPE_CHECKING or __package__:
-    from cluster.worlds.linux import entering, linux_calls
+    from cluster.worlds.linux import entering, linux_calls, open_watch
     from cluster.worlds.linux.left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
 else:
     sys.path.append(os.path.join(os.path.dirname(__file__), "../../linux"))
     import entering
     import linux_calls
+    import open_watch
     from left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
 
 if TYPE_CHECKING:
@@ -68,6 +69,8 @@ if TYPE_CHECKING:
         environment: dict[str, str]
         is_hook: bool
         """Whether a hook runs it, so that it is not the node's own command."""
+        opened: NotRequired[str]
+        """The file that gets the paths which the program opens."""
         entry: NotRequired[entering.Entry]
         """The container in which it runs, which has its own user, folder and programs."""
         beside: NotRequired[int]
@@ -98,14 +101,17 @@ def main() -> int:
         _run_beside(order)
         return 0
     output = _output_to_pipe() if "entry" in order else None
+    watch = open_watch.OpenWatch(order["opened"], order["directory"]) if "opened" in order else None
     entering.call("unshare", _CLONE_NEWUTS | _CLONE_NEWIPC | _CLONE_NEWPID)
     first = os.fork()
     if first == 0:
-        _run_first(order)
+        _run_first(order, watch)
     os.close(1)
     os.close(0)
     if output is not None:
         _pass_on(*output, first)
+    elif watch is not None:
+        watch.serve(linux_calls.pidfd_open(first))
     os.waitpid(first, 0)
     if os.getppid() != harness:
         for group in order["groups"]:
@@ -161,7 +167,7 @@ def _open_groups(order: Order) -> list[int]:
     return [os.open(f"{folder}/cgroup.procs", os.O_WRONLY) for folder in folders]
 
 
-def _run_first(order: Order) -> NoReturn:
+def _run_first(order: Order, watch: open_watch.OpenWatch | None) -> NoReturn:
     """Be process 1 of the namespace."""
     try:
         pid = os.readlink("/proc/self")
@@ -170,6 +176,8 @@ def _run_first(order: Order) -> NoReturn:
             _mount_all(order)
         finally:
             _write_line(pid)
+        if watch is not None:
+            watch.begin()
         awake, wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         signal.set_wakeup_fd(wake, warn_on_full_buffer=False)
         signal.signal(signal.SIGCHLD, lambda *_: None)

@@ -45,6 +45,8 @@ class IsolatedHost(ProgramHost):
         )
         self.before_start: Callable[[int], None] | None = None
         """Gets the process that is about to start a program, for instance to trace it."""
+        self.opened = ""
+        """The file that gets the paths which its programs open, if these are watched."""
         self._network = network
         self._group = ControlGroup(f"reprise_{os.getpid()}_{id(self):x}_{name}", changes)
         self._boot_file = self.disk.source / "boot_id"
@@ -69,6 +71,8 @@ class IsolatedHost(ProgramHost):
             open_files=self._limits.open_files,
             is_hook=is_hook,
         )
+        if self.opened:
+            order["opened"] = self.opened
         with self.log.open("ab") as log:
             if order["user"] is not None and not order["alias"]:
                 os.fchown(log.fileno(), *order["user"][:2])

@@ -54,10 +54,11 @@ class IsolatedHosts:
         zeros: bool = True,
         seed: int | None = None,
         containers: Mapping[str, Container] = {},
+        opened: str = "",
     ) -> None:
         """`name_rule`: see `PowerDisk`. `seed` decides which packets are lost or delayed, and how
         power losses tear; without one they take everything that was not fsynced. `containers` are
-        those of a compose file.
+        those of a compose file. `opened`: see `IsolatedHost.opened`.
         """
         self.hosts: Mapping[str, IsolatedHost] = {}
         self.gate = MessageGate({})
@@ -66,6 +67,7 @@ class IsolatedHosts:
         self._name_rule: NameRule = name_rule
         self._zeros = zeros
         self._seed = seed
+        self._opened = opened
         self._containers = containers
         self._network: HostNetwork | None = None
         self._undo = ExitStack()
@@ -157,6 +159,7 @@ class IsolatedHosts:
         }
         for host in self.hosts.values():
             self._undo.callback(host.close)
+            host.opened = self._opened
             host.disk.cache_s = CACHE_S if images else 0
             if self._seed is not None:
                 host.tear_by(self._seed)

@@ -47,6 +47,7 @@ from commands.campaign.explore.program.trials import Trial, Trials
 from commands.campaign.explore.program.workers import Workers
 from commands.campaign.explore.program.workplace import new_place
 from harness.records.crash_causes import (
+    FOR_LACK_OF_TIME,
     NO_RECOVERY,
     UNDAMAGED,
     CrashCause,
@@ -188,11 +189,11 @@ class Explorer:
         share = _FOR_FURTHER_LOSSES if request.depth > 1 else 0.5 if later_errors else 1.0
         further = () if request.only_kills else further_states(disk)
         if not self._checked.try_all(further, self._for_a_share(share)):
-            result.left_out.append("other losses, for lack of time")
+            result.left_out.append(f"other losses, {FOR_LACK_OF_TIME}")
         self._name_causes()
         go_on = self._for_a_share(_FOR_FURTHER_LOSSES if request.depth > 1 else 1.0)
         if left := len(later_errors) - self._run(Trials.error_run, later_errors, go_on):
-            result.left_out.append(f"{left:,} other errors of the same calls, for lack of time")
+            result.left_out.append(f"{left:,} other errors of the same calls, {FOR_LACK_OF_TIME}")
         if request.depth > 1:
             self._try_second_runs()
 
@@ -248,7 +249,7 @@ class Explorer:
         if left := len(self._images_to_run_again()):
             every = left + len(self._run_again)
             self._result.left_out.append(
-                f"a second run on {left:,} of {every:,} images, for lack of time"
+                f"a second run on {left:,} of {every:,} images, {FOR_LACK_OF_TIME}"
             )
 
     def _run(

@@ -25,6 +25,7 @@ from cluster.systems.system import Node, System
 from cluster.worlds.system.programs import command_of, which
 from commands.campaign.project.files import OUR_PARTS, hash_of, is_installed, is_ours, is_readable
 from commands.campaign.project.keeping import Used, project_of
+from commands.campaign.project.packages import package_hash
 from commands.campaign.project.references import libraries_of, paths_in, script_of
 from commands.campaign.run.images import image_sources
 from commands.campaign.search.shipping.messages import Usage
@@ -181,9 +182,8 @@ def _package_hash(name: str) -> str:
     spec = PathFinder.find_spec(name)
     if spec is None or spec.origin is None or not is_installed(Path(spec.origin), Path.cwd()):
         return ""
-    folders = map(Path, spec.submodule_search_locations or ())
-    files = sorted(file for folder in folders for file in folder.rglob("*")) or [Path(spec.origin)]
-    return _digest(hash_of(file).encode() for file in files if file.suffix in (".py", ".so"))
+    origin = Path(spec.origin)
+    return package_hash(origin.parent if spec.submodule_search_locations else origin)
 
 
 def _digest(parts: Iterable[bytes]) -> str:

@@ -18,6 +18,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
+from cluster.systems.compose.deployment import deployment_in
 from commands.campaign.project.extensions import extension_files
 from commands.campaign.project.keeping import copy_project
 from commands.campaign.search.shipping.inventory import (
@@ -58,8 +61,9 @@ class Sender:
         self._hashes: dict[str, dict[str, str]] = {}
         """Those of each shipment, by its key."""
         self._usage = stated_usage(scenario, self._system)
-        if self._system is not None and scenario.simulated:
-            self._usage = self._usage.joined(_usage_of_a_start(scenario))
+        is_plain_local = scenario.world == "local" and not deployment_in(self._system)
+        if self._system is not None and (scenario.simulated or is_plain_local):
+            self._usage = self._usage.joined(_usage_of_a_start(replace(scenario, world="sim")))
         self._pack(*take_inventory(scenario, self._system, self._usage))
 
     def objection(self, reply: Reply, key: str) -> str:

@@ -1,0 +1,152 @@
+"""Gather the `Contents` of an entry's program from the records of its runs, and from the disk."""
+
+from __future__ import annotations
+
+import os
+import re
+import time
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+from cluster.systems.compose.deployment import BUILT
+from cluster.worlds.hosts.docker.system_image import ImageSource
+from commands.campaign.project.files import hash_of, was_written
+from commands.campaign.project.libraries import LIBRARY, PROGRAM
+from commands.campaign.project.packages import module_name, package_hash, package_of, release_of
+from commands.campaign.project.references import FILES_MAX, script_of
+from commands.campaign.project.tracked import is_document, tracked_files
+from harness.records.night_contents import TRACKED, Contents
+from harness.records.night_evidence import digest
+from harness.records.night_sightings import parts_in_results
+from harness.records.project import Project
+from harness.run_result import RunResult
+
+_MINOR_VERSION: Final = re.compile(r"(?<=\.so\.)(\d+)[.\d]*$")
+_PLAN: Final = re.compile(rb"^\[\[entries\]\]", re.MULTILINE)
+
+
+def tracked_hash(folder: Path, ignored: Sequence[Path]) -> str:
+    """Return one hash of the tracked files around `folder`; ``""`` if there are none."""
+    hashes = [
+        (os.fsencode(name), hash_of(file))
+        for name, file in tracked_files(folder).items()
+        if not any(map(file.is_relative_to, ignored)) and not _is_plan(file)
+    ]
+    return digest(hashes) if hashes else ""
+
+
+def _is_plan(file: Path) -> bool:
+    """A longer budget is no change of the program, and the options are compared by themselves."""
+    text = script_of(file) if file.suffix == ".toml" else b""
+    return b"budget" in text and bool(_PLAN.search(text))
+
+
+class Gatherer:
+    """Gathers over the runs of one part of an entry's work."""
+
+    def __init__(
+        self, known: Sequence[Contents], ignored: Sequence[Path], written: Iterable[str] = ()
+    ) -> None:
+        """The files of `known` programs are looked at again, even if no run opens them tonight.
+        Nothing in the `ignored` paths counts, nor what was `written` tonight or changes later.
+        """
+        self._ignored = ignored
+        self._known_files = {name for one in known for name in one.files}
+        self._written = {*written}
+        self._began_ns = time.time_ns()
+        self._files: dict[str, str] = {}
+        self._folders: dict[str, list[str]] = {}
+        self._packages: dict[Path, str] = {}
+        self._installed: dict[str, str] = {}
+        self._others: dict[str, str] = {}
+        self._tracked_hash = cache(lambda folder: tracked_hash(folder, ignored))
+
+    def contents(self) -> Contents:
+        """Return what the runs so far have used."""
+        tops = sorted(top for top, found in self._packages.items() if found)
+        hashes = defaultdict(set)  # two environments may have a package of one name
+        for top in tops:
+            hashes[module_name(top)].add(self._packages[top])
+        return Contents(
+            files={name: one for name, one in self._files.items() if name not in self._written},
+            folders={**self._folders},
+            written=sorted(self._written),
+            packages={name: " ".join(sorted(found)) for name, found in hashes.items()},
+            releases={module_name(top): release_of(top) for top in tops},
+            installed={**self._installed},
+            others={**self._others},
+        )
+
+    def add_run(self, results: RunResult, project: Project | None) -> None:
+        """Add what a run has stored about its program."""
+        for name, part in parts_in_results(results).items():
+            if name.startswith((PROGRAM, LIBRARY)):
+                self._installed[name.partition(" ")[2]] = part
+            elif not name.startswith("image "):
+                self._others[f"the version of the {name}"] = part
+        if project is None:
+            return
+        home = Path(project.root, project.main).parent
+        self._add_files(project, home)
+        self._add_installed(map(Path, project.installed))
+        tracked = "" if project.is_observed else self._tracked_hash(home)
+        if tracked:
+            self._others[TRACKED] = tracked
+        for name, image in project.deployment.images.items() if project.deployment else ():
+            if not (tracked and name.startswith(BUILT)):
+                self._others[f"the image {name}"] = image
+
+    def add_images(self, ids: Mapping[ImageSource, str]) -> None:
+        """Add the images of a system. Each build gives another id, so its sources count instead."""
+        built = set()
+        for source, image in ids.items():
+            if source.image:
+                self._others[f"the image {source.image}"] = image
+            elif source.dockerfile:
+                built.add(self._tracked_hash(Path(source.dockerfile).parent) or image)
+        if built:
+            self._others["the sources of built images"] = digest(sorted(built))
+
+    def _add_files(self, project: Project, home: Path) -> None:
+        root = Path(project.root)
+        self._written |= {os.path.relpath(root / name, home) for name in project.written}
+        used = {root / name: found for name, found in project.files.items()}
+        listed = [Path(os.path.normpath(root / name)) for name in project.listed]
+        further = {Path(os.path.normpath(home / name)) for name in self._known_files}
+        # Python lists each folder in which it looks for a module, whatever else lies there.
+        of_modules = {folder for file in used if file.suffix == ".py" for folder in file.parents}
+        for folder in {*listed} - of_modules - {home, *home.parents}:
+            names = [name for name in _names_in(folder) or () if not name.startswith(".")]
+            further |= {folder / name for name in names if not is_document(Path(name))}
+        ignored = [one for one in self._ignored if not home.is_relative_to(one)]
+        files = [one for one in {*used, *further} if not any(map(one.is_relative_to, ignored))]
+        for file in files:
+            if was_written(file, self._began_ns):
+                self._written.add(os.path.relpath(file, home))
+            elif found := used.get(file) or hash_of(file):
+                self._files[os.path.relpath(file, home)] = found
+        top = Path(os.path.commonpath([root, *files]))
+        around = {folder for file in files for folder in file.parents if folder.is_relative_to(top)}
+        for folder in {*around, *listed}:
+            if (present := _names_in(folder)) is not None:
+                self._folders[os.path.relpath(folder, home)] = present
+
+    def _add_installed(self, paths: Iterable[Path]) -> None:
+        for path in paths:
+            if package_of(path):
+                if path not in self._packages:
+                    self._packages[path] = package_hash(path)
+            elif found := hash_of(path):
+                self._installed[_MINOR_VERSION.sub(r"\1", str(path))] = found
+
+
+def _names_in(folder: Path) -> list[str] | None:
+    """Return None for a folder that cannot be read, or has too many names to be a program's."""
+    with suppress(OSError):
+        names = sorted(one.name for one in folder.iterdir() if one.name.isprintable())
+        return names if len(names) <= FILES_MAX else None
+    return None

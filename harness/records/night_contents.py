@@ -1,0 +1,82 @@
+"""What a program consists of, and when two nights have tested different ones. Pure.
+
+Runs differ in what they open, so a part that only one night knows is no change by itself. A file is
+new or deleted if one night has used it, and the other has seen its folder without it.
+"""
+
+from __future__ import annotations
+
+from pathlib import PurePosixPath
+from typing import Final
+
+import msgspec
+
+TRACKED: Final = "tracked files"
+_NAMES_SHOWN: Final = 8
+
+
+class Contents(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Paths of the project begin at the folder of the system's file, wherever that is."""
+
+    files: dict[str, str] = {}
+    """File of the project -> its hash."""
+    folders: dict[str, list[str]] = {}
+    """All names in the folders around these files, and in those that nodes have listed."""
+    written: list[str] = []
+    """The files that have changed during a run. They never count."""
+    packages: dict[str, str] = {}
+    """Installed package -> the hash of its files."""
+    releases: dict[str, str] = {}
+    """Installed package -> its name and version, which are only shown."""
+    installed: dict[str, str] = {}
+    """Executable or library outside of the project -> its hash."""
+    others: dict[str, str] = {}
+    """Versions, images and `TRACKED`."""
+
+    @property
+    def hashes(self) -> list[dict[str, str]]:
+        """All that tells one program from another."""
+        return [self.files, self.packages, self.installed, self.others]
+
+    def differs_from(self, other: Contents) -> bool:
+        """Return whether a part is known to be edited, new or deleted."""
+        for own, theirs in zip(self.hashes, other.hashes, strict=True):
+            if any(theirs.get(name, part) != part for name, part in own.items()):
+                return True
+        return any(map(other._lacks, self.files)) or any(map(self._lacks, other.files))
+
+    def joined(self, earlier: Contents) -> Contents:
+        """Return all that this and an `earlier` look at the same program have shown."""
+        return Contents(
+            files=self.files | earlier.files,
+            folders=self.folders | earlier.folders,
+            written=sorted({*self.written, *earlier.written}),
+            packages=self.packages | earlier.packages,
+            releases=self.releases | earlier.releases,
+            installed=self.installed | earlier.installed,
+            others=self.others | earlier.others,
+        )
+
+    def _lacks(self, file: str) -> bool:
+        if file in self.files or file in self.written:
+            return False
+        path = PurePosixPath(file)
+        steps = [one for one in (path, *path.parents) if one.name not in ("", "..")]
+        return any(one.name not in self.folders.get(str(one.parent), [one.name]) for one in steps)
+
+    @property
+    def words(self) -> str:
+        """What is compared."""
+        groups = {
+            "files": [*self.files],
+            "packages": [*self.releases.values()],
+            "executables and libraries": [PurePosixPath(one).name for one in self.installed],
+        }
+        parts = [f"{kind} ({_some(names)})" for kind, names in groups.items() if names]
+        return "; ".join([*parts, *sorted(self.others), "the entry's options"])
+
+
+def _some(names: list[str]) -> str:
+    names = sorted(set(names))
+    more = len(names[_NAMES_SHOWN:])
+    return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more:,} more" if more else "")

@@ -1,0 +1,100 @@
+"""Which changes on the disk a night takes for a change of the program."""
+
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from cluster.worlds.hosts.docker.system_image import ImageSource
+from commands.campaign.nightly.contents import Gatherer
+from commands.campaign.project.keeping import Used, project_of
+from harness.records.night_contents import Contents
+from harness.records.night_evidence import Program
+from harness.run_result import RunResult
+from harness.scenario import Scenario
+
+PACKAGE = "env/site-packages/lib"
+OPENED = [".", "app", "app/api.py", "sql", f"{PACKAGE}/a.py", ".cache/x", "store/old"]
+FILES = ["chaos/db.toml", "app/api.py", "app/lazy.py", "sql/1", ".cache/x", "store/old"]
+
+
+def write(root: Path, name: str, text: str | None) -> None:
+    (root / name).parent.mkdir(parents=True, exist_ok=True)
+    if text is None:
+        (root / name).unlink()
+    else:
+        (root / name).write_text(text)
+
+
+@pytest.fixture
+def root(tmp_path) -> Path:
+    for name in (*FILES, f"{PACKAGE}/a.py", f"{PACKAGE}/b.py"):
+        write(tmp_path, name, "")
+    return tmp_path
+
+
+def night(root: Path, opened: list[str], *known: Contents, image="", began_ns=0) -> Contents:
+    watched = [str(root / name) for name in opened]
+    used = Used(watched=watched, is_observed=bool(opened), began_ns=began_ns)
+    scenario = Scenario(workload="set", system=str(root / "chaos/db.toml"))
+    gatherer = Gatherer(known, [root / "store"])
+    gatherer.add_run(RunResult.of({"system": "db"}), project_of(scenario, used, root / "store/run"))
+    if image:
+        gatherer.add_images({ImageSource(dockerfile=str(root / "Dockerfile")): image})
+    return gatherer.contents()
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "also_opened", "is_change"),
+    [
+        ("app/api.py", "fix", [], True),
+        ("app/api.py", None, [], True),
+        ("app/new/plugin.py", "", ["app/new/plugin.py"], True),
+        ("sql/2", "", [], True),
+        ("sql/1", None, [], True),
+        (f"{PACKAGE}/b.py", "fix", [], True),
+        ("app/unused.py", "", ["app/lazy.py", f"{PACKAGE}/b.py"], False),
+        (f"{PACKAGE}/__pycache__/b.cpython-311.pyc", "code", [], False),
+        ("sql/README.md", "", [], False),
+        ("output.txt", "", [], False),
+        (".cache/x", "other", [], False),
+        ("store/old", "other", [], False),
+    ],
+)
+def test_only_what_nodes_use_is_a_change(root, name, text, also_opened, is_change) -> None:
+    """That another seed opens more files is none."""
+    before = night(root, OPENED)
+    write(root, name, text)
+
+    assert night(root, OPENED + also_opened, before).differs_from(before) is is_change
+
+
+def test_a_file_that_a_run_writes_does_not_count(root) -> None:
+    """It has changed since the run began."""
+    contents = night(root, ["sql/1"], began_ns=time.time_ns() - 60 * 10**9)
+
+    assert (contents.written, [*contents.files]) == (["../sql/1"], ["db.toml"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "is_change"),
+    [("app/lazy.py", True), ("new.go", True), ("README.md", False), ("store/old", False)],
+)
+def test_tracked_files_stand_for_what_is_not_observed(root, name, is_change) -> None:
+    """The new id of an image that was built again is no change."""
+    subprocess.run(["sh", "-c", "git init -q && git add ."], cwd=root, check=True)
+    before = night(root, [], image="sha256:1")
+    write(root, name, "edited")
+    subprocess.run(["git", "add", "."], cwd=root, check=True)
+
+    assert night(root, [], before, image="sha256:2").differs_from(before) is is_change
+
+
+def test_a_memory_without_contents_is_compared_as_its_release_did(root) -> None:
+    """To know more about a program is no change."""
+    earlier, contents = Program({"db.toml": "1"}), night(root, OPENED)
+
+    assert not Program({"db.toml": "1"}, contents=contents).differs_from(earlier)
+    assert Program({"db.toml": "2"}, contents=contents).differs_from(earlier)
