@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping
 from pathlib import Path
+from posixpath import commonpath
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -41,7 +41,7 @@ def program_parts(run: RunFolder) -> dict[str, str]:
     parts = parts_in_results(results)
     if project and results.system:
         named = project.files.keys() - {*project.only_watched}
-        root = os.path.commonpath([Path(name).parent for name in (project.main, *named)])
+        root = commonpath([Path(name).parent for name in (project.main, *named)])
         parts |= {str(Path(name).relative_to(root)): project.files[name] for name in sorted(named)}
     return parts
 

@@ -142,6 +142,9 @@ class Gatherer:
                     self._packages[path] = package_hash(path)
             elif found := hash_of(path):
                 self._installed[_MINOR_VERSION.sub(r"\1", str(path))] = found
+                if (path.parent.parent / "pyvenv.cfg").exists() and script_of(path)[:2] == b"#!":
+                    # It names the folder of its environment, which another checkout does not share.
+                    self._installed.pop(path.name, None)
 
 
 def _names_in(folder: Path) -> list[str] | None:

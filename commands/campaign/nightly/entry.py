@@ -100,7 +100,7 @@ def run_entry(
                     continue
                 seeded = msgspec.structs.replace(scenario, seed=seed) if step.fresh else scenario
                 file = observation_file(folder, f"{OWN_RUNS}-{number}")
-                observer = Observer(step, seeded, file)
+                observer = Observer(step, seeded, file, store)
                 summary = _run_scenario(
                     step,
                     seeded,

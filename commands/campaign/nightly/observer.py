@@ -26,11 +26,10 @@ from harness.errors import HarnessError
 from harness.records.fix_evidence import Lack, missing_evidence
 from harness.records.night_causes import KnownCause
 from harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
-from harness.records.night_folder import NightFolder
 from harness.records.night_memory import (
-    causes_of_step,
     memory_folder,
     observation_file,
+    read_memory,
     read_observation,
 )
 from harness.records.night_plan import Step
@@ -103,7 +102,7 @@ def with_run(sample: Sample, seed: int, *, is_hit: bool, is_clean: bool) -> Samp
 class Observer:
     """Observes runs of `scenario`, which is one of `step`, and writes to `file`."""
 
-    def __init__(self, step: Step, scenario: Scenario, file: Path) -> None:
+    def __init__(self, step: Step, scenario: Scenario, file: Path, store: Path) -> None:
         self._step, self._scenario, self._file = step, scenario, file
         self.options = options_in(msgspec.to_builtins(scenario))
         self.reproduced: dict[str, Sample] = {}
@@ -113,12 +112,13 @@ class Observer:
         self._seen = {(one.cause, one.is_accepted): one for one in earlier.seen}
         self._parts = dict(earlier.program.parts)
         self._contents = earlier.program.contents
-        self._night = NightFolder(file.parents[2])
-        self._known = causes_of_step(step.name, file.parent)
+        plan = file.parents[2].parent.name
+        self._known = read_memory(store, plan).of_entry(step.name)
+        self._places = [memory_folder(store, plan) / "runs", store]
         known = [self._contents, *(cause.program.contents for cause in self._known)]
         self._gatherer = Gatherer(
             [*filter(None, known)],
-            never_the_program(step, self._night.store),
+            never_the_program(step, store),
             _written_so_far(file.parent),
         )
         self._without_evidence: Counter[str] = Counter()
@@ -136,12 +136,11 @@ class Observer:
     @cached_property
     def _failures(self) -> list[tuple[KnownCause, RunResult]]:
         """The known causes whose reproducers still exist, with the results of these."""
-        store, failures = self._night.store, []
-        places = [memory_folder(store, self._night.path.parent.name) / "runs", store]
+        failures = []
         for cause in self._known:
             if cause.example.can_run:
                 with suppress(HarnessError, OSError):
-                    failures.append((cause, reproducer_of(cause, places).read_results()))
+                    failures.append((cause, reproducer_of(cause, self._places).read_results()))
         return failures
 
     def add_own_run(self, record: RunRecord) -> None:

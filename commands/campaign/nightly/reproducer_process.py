@@ -89,7 +89,7 @@ def try_reproducers(
         places=places,
         known=known(),
         runner=Runner(Store(places[-1]), start_time_now()),
-        observer=Observer(step, today, file),
+        observer=Observer(step, today, file, places[-1]),
         end_s=end_s,
     )
     with suppress(KeyboardInterrupt):

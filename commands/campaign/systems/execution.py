@@ -40,7 +40,7 @@ from cluster.worlds.tape import Tape
 from cluster.worlds.time_spent import SPENT
 from commands.campaign.project.copies import name_of_copy
 from commands.campaign.project.extensions import keep_files
-from commands.campaign.project.keeping import Used
+from commands.campaign.project.keeping import Used, project_of
 from commands.campaign.project.libraries import program_hashes
 from commands.campaign.project.systems import (
     changed_options,
@@ -197,7 +197,8 @@ def execute_system(
     scenario = store_scenario(scenario, folder)
     plans: list[SystemPlan] = []
     runs_here = scenario.world == "local" and not deployment_in(system)
-    opened, began_ns = OpenedFiles(can_watch=runs_here), time.time_ns()
+    has_project = is_file(scenario.system) or bool(project_of(scenario, Used(), folder.path))
+    opened, began_ns = OpenedFiles(can_watch=runs_here and has_project), time.time_ns()
     world = partial(_world, scenario, system, folder.path, reach, opened.file)
     tape = Tape(scenario.seed)
     with (

@@ -44,6 +44,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.project.copies import relative_paths
 from commands.campaign.project.extensions import project_folders, registered_files
 from commands.campaign.project.files import hash_of
+from commands.campaign.project.keeping import Used
 from commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
 from commands.campaign.project.moves import as_now, folders_seen
 from commands.campaign.project.systems import absolute_paths, is_file, load_system_of
@@ -292,16 +293,20 @@ def simulate_system(
         results.evidence.append(finding(_Obstacle.name, "stimulus", what))
     elif with_stacks or is_repeated:
         finished = msgspec.structs.replace(finished, stacks=taker.stacks)
+    used = _with_opened(finished.used, ending, moves, began_ns)
+    return msgspec.structs.replace(finished, results=results, cpu_parts=ending.cpu_parts, used=used)
+
+
+def _with_opened(used: Used, ending: Ending, moves: tuple[Move, ...], began_ns: int) -> Used:
     opened = [path for path in (*ending.executed, *ending.opened) if path.startswith("/")]
-    commands = [as_now(command, moves) for command in finished.used.commands]
-    used = msgspec.structs.replace(
-        finished.used,
+    commands = [as_now(command, moves) for command in used.commands]
+    return msgspec.structs.replace(
+        used,
         opened=opened,
         commands=commands,
-        is_observed=not finished.used.deployment,
+        is_observed=not used.deployment,
         began_ns=began_ns,
     )
-    return msgspec.structs.replace(finished, results=results, cpu_parts=ending.cpu_parts, used=used)
 
 
 def _left_by(ending: Ending, folder: RunFolder | None) -> Observed:
