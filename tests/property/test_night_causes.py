@@ -91,6 +91,10 @@ def test_one_lucky_seed_of_a_short_night_does_not_replace_the_rate():
         pytest.param(reproduced(1, "b", clean=900, source="set/2"), id="another reproducer"),
         pytest.param(replace(searched(1, "b", clean=900), program=Program()), id="no program"),
         pytest.param([reproduced(1, "b", clean=900), searched(1, "b", hits=1)], id="seen later"),
+        pytest.param(
+            replace(searched(1, "b", clean=900), without_evidence={LOST: 900}),
+            id="without its faults or its rule",
+        ),
         pytest.param([], id="the entry could not run"),
     ],
 )

@@ -250,7 +250,8 @@ class Tally(System):
 """
 PREPARE = """
     def prepare(self, node):
-        node.run([BUILD / "format"])
+        if not (BUILD / "formatted").exists():
+            node.run([BUILD / "format"])
 """
 
 
@@ -309,7 +310,14 @@ def test_a_worker_with_an_older_build_runs_ours(project: Path, machines: Machine
 
 
 def test_a_worker_without_the_project_gets_it(project: Path, machines: Machines) -> None:
-    """It also gets a program that only the run shows to be needed; the stored run has both."""
+    """It also gets a module that nothing names, and a program that only its own run shows to be
+    needed; the stored run has all.
+    """
+    (project / "build/formatted").mkdir()
+    (project / "build/factor1.py").write_text("FACTOR = 0")
+    server = SERVER.format(python=sys.executable, factor="plugin.FACTOR")
+    loading = "plugin = __import__(f'factor{1}')\ntotal = 0"
+    program(project / "build/tally", server.replace("total = 0", loading))
     (project / "tally.py").write_text(SYSTEM + PREPARE)
     (empty := project.with_name("empty")).mkdir()
     machines.worker(launcher=seeing(empty, project))
@@ -318,6 +326,7 @@ def test_a_worker_without_the_project_gets_it(project: Path, machines: Machines)
     assert code == 1, output
     assert f"is repeated: its executable {project}/build/format is missing" in output
     assert {one.name for one in project.glob("ci/store/latest/project/build/*")} == {
+        "factor1.py",
         "format",
         "tally",
     }

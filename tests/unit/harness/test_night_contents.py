@@ -7,10 +7,13 @@ from pathlib import Path
 import pytest
 
 from cluster.worlds.hosts.docker.system_image import ImageSource
+from commands.campaign.nightly import exploration
 from commands.campaign.nightly.contents import Gatherer
 from commands.campaign.project.keeping import Used, project_of
+from harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
 from harness.records.night_contents import Contents
 from harness.records.night_evidence import Program
+from harness.records.night_plan import Explore, Step
 from harness.run_result import RunResult
 from harness.scenario import Scenario
 
@@ -98,3 +101,31 @@ def test_a_memory_without_contents_is_compared_as_its_release_did(root) -> None:
 
     assert not Program({"db.toml": "1"}, contents=contents).differs_from(earlier)
     assert Program({"db.toml": "2"}, contents=contents).differs_from(earlier)
+
+
+@pytest.mark.parametrize(("left_out", "clean"), [([], 1), ([f"losses, {FOR_LACK_OF_TIME}"], 0)])
+def test_an_exploration_that_lacked_time_is_not_clean(root, monkeypatch, left_out, clean) -> None:
+    """The loss that shows a cause may be among those that it has left out."""
+    monkeypatch.chdir(root)
+    step = Step(
+        name="db",
+        kind="explore",
+        budget_s=1,
+        expect="valid",
+        keep_going=True,
+        fresh=True,
+        scenarios=(),
+        explore=Explore(run="true", check="true"),
+    )
+    found = Exploration(
+        valid=True,
+        name="db",
+        operations=1,
+        states=1,
+        tried={},
+        failures=0,
+        causes=[],
+        left_out=left_out,
+    )
+
+    assert exploration._observation(step, found, [], root / "store").search.clean == clean
