@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.masking.mask import Secrets
-from cluster.masking.recognition import passwords_of
+from cluster.masking.recognition import is_generated, passwords_of
 from cluster.masking.variables import secrets_among
 from cluster.systems.compose.deployment import deployment_in, secrets_of
 from cluster.systems.compose.surroundings import text_of, variables_in
@@ -55,6 +55,15 @@ def secrets_of_system(system: object, *, with_shell: bool = True) -> Secrets:
         return secrets_of(system).joined(secrets_among(shell, shown))
     around = secrets_around(*_source_of(system), kept=kept, with_shell=with_shell)
     return around.joined(Secrets(tuple(_described_passwords(system))))
+
+
+def secrets_in_simulation(system: object) -> Secrets:
+    """The same for guests, which do not see the shell, though a build may put its keys in a file.
+
+    Its other values could match by chance, and would change a replay in another shell.
+    """
+    keys = filter(is_generated, secrets_of_system(system).passwords)
+    return secrets_of_system(system, with_shell=False).joined(Secrets(tuple(keys)))
 
 
 def secrets_of_start(

@@ -25,6 +25,8 @@ here = os.path.dirname(__file__)
 known = dict(line.strip().split("=", 1) for line in open(f"{here}/.env")) | dict(os.environ)
 said = " ".join(known.get(name, "") for name in open(f"{here}/names").read().split())
 print("settings:", said, json.dumps(said), os.getenv("LISTED"), flush=True)
+if os.path.exists(sys.argv[3]):
+    print("built with", open(sys.argv[3]).read())
 settings = f"{sys.argv[2]}/settings"
 if os.path.exists(settings) and not os.path.getsize(settings):
     sys.exit(f"fatal: lost {said}")
@@ -197,12 +199,14 @@ def test_a_bisection_stores_no_secret(project):
         (project.folder / "app/server.py").write_text(SERVER.replace("LOST = 1", f"LOST = {lost}"))
         project.call(*git, "add", "app", code=0)
         project.call(*git, "commit", "-m", lost, code=0)
+    project.call("sh", "app/build.sh", code=0)
     project.call(REPRISE, *RUN, "--world=sim")
     run = project.stored("results.json").parent
 
     project.call(REPRISE, "bisect", run, "--good=HEAD~", "--build", "sh app/build.sh", code=0)
 
     assert project.leaks() == []
+    assert "built with settings: ***" in (run / "nodes/n1/node.log").read_text()
     assert "settings: ***" in project.stored("?" * 12 + ".log").read_text()
 
 

@@ -18,7 +18,7 @@ import msgspec
 
 from cluster.masking.mask import Secrets
 from cluster.systems.compose.deployment import containers_of, deployment_in
-from cluster.systems.secrets_around import secrets_of_system
+from cluster.systems.secrets_around import secrets_in_simulation, secrets_of_system
 from cluster.systems.services import all_nodes
 from cluster.worlds.activity import ACTIVITY
 from cluster.worlds.disks.mounted.backing import Losable
@@ -165,8 +165,7 @@ def _simulate(
     mask = secrets_of_system(system).mask()
     task = runner.Task(
         deployment=deployment,
-        # No guest sees the shell, so a replay in another one is the same.
-        secrets=secrets_of_system(system, with_shell=False) if masks_files else Secrets(),
+        secrets=secrets_in_simulation(system) if masks_files else Secrets(),
         scenario=scenario,
         recorded=recorded or {},
         load=load,
