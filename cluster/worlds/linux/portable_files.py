@@ -88,10 +88,9 @@ def _make_relative(link: Path, node: Path) -> str:
     """Let a link to one of the node's own files survive a move of the run."""
     old = str(link.readlink())
     new = _escaped(old)
-    # In simulation and over SSH, the node has seen its folder in another place.
-    _, is_own, inside = new.partition(f"/nodes/{node.name}/")
-    if is_own and old.startswith("/"):
-        new = os.path.relpath(node / inside, link.parent)
+    # The node has seen its folder in another place: in simulation, over SSH or by a short path.
+    if own := re.fullmatch(rf"/.*?\bnodes/(?:\w+/)?{re.escape(node.name)}/+(.*)", new):
+        new = os.path.relpath(node / own[1], link.parent)
     if new == old:
         return ""
     link.unlink()

@@ -41,6 +41,7 @@ def test_only_links_to_own_files_stay_and_they_survive_a_move(data, tmp_path):
     (data / "12:00").mkdir()
     (data / "12:00" / "state").write_text("kept")
     own = {"a": "b", "b": "/elsewhere/nodes/n1/data/12:00/state", "c": "12:00/state"}
+    own["short"] = "/tmp/reprise-0-nodes/6de78879/n1/data/c"
     astray = {"out": tmp_path, "up": "../../../..", "gone": "x", "loop": "loop", "around": "."}
     for name, target in (own | astray).items():
         (data / name).symlink_to(target)
