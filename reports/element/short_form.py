@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from reports.element.steps import LOG, MESSAGE, STALL, WRITE
+from reports.element.steps import BEFORE_THE_END, LOG, MESSAGE, STALL, WRITE
 from reports.findings import Card, Line
 
 LINES_MAX: Final = 8
@@ -24,7 +24,13 @@ def short_story(card: Card) -> list[str]:
         distance_us = abs(line.at_us - fault.at_us)
         if line.here or line is fault or line is request or line.sign == STALL:
             return 0, distance_us
+        if line.sign == LOG and line.text.startswith(BEFORE_THE_END):
+            return 2, distance_us
         if line.sign in (LOG, MESSAGE, WRITE):
+            # A step that is done again explains a second effect, however much later it comes.
+            same = [one for one in lines if _deed(one) == _deed(line)]
+            if len(same) == 2:
+                distance_us = min(abs(one.at_us - fault.at_us) for one in same)
             return (1 if line.who == fault.who else 2), distance_us
         return (2 if line.sign in ("stopped", *_OUTCOMES) else 3), distance_us
 
@@ -39,6 +45,11 @@ def short_story(card: Card) -> list[str]:
         if line.stack and line.stack.own:
             told.append(" " * len(start) + _cut(line.stack.own[0]))
     return told
+
+
+def _deed(line: Line) -> tuple[str, str]:
+    """Return who did what, without the fate of a write or a message."""
+    return line.who, line.text.partition("; ")[0]
 
 
 def _cut(text: str) -> str:

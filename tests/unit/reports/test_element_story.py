@@ -141,6 +141,15 @@ def test_a_log_without_times_is_quoted_below_the_story(tmp_path):
     assert "At an unknown time, n2 logged: drops 700134" in card_of(run).remarks
 
 
+def test_the_short_form_keeps_a_step_that_is_done_again(tmp_path):
+    """Other lines are nearer to the crash."""
+    run = stored_run(tmp_path, LOSS, crash(200, 210, "n2"))
+    others = [(220 + step, b"step %d of 700134\n" % step) for step in range(9)]
+    write_logs(run, {"n2": [(199, b"bills 700134\n"), *others, (300, b"bills 700134\n")]})
+
+    assert "".join(short_story(card_of(run))).count("bills 700134") == 2
+
+
 def test_a_crash_shows_the_own_frames_first_or_why_it_has_none(tmp_path):
     """The terminal has the top one."""
     run = stored_run(tmp_path, LOSS, [*crash(200, 210, "n1"), *crash(300, 310, "n2")])
