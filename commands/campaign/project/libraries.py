@@ -22,7 +22,7 @@ from commands.campaign.project.files import (
     source_of,
 )
 from commands.campaign.project.packages import package_of
-from commands.campaign.project.references import SCRIPTS
+from commands.campaign.project.references import SCRIPTS, script_of
 
 PROGRAM, LIBRARY, SYSTEM_FILE = "program ", "library ", "the system's file"
 """How keys of `RunResult.environment` begin that stand for a part of the program."""
@@ -59,9 +59,14 @@ def installed_among(files: Iterable[Path]) -> list[str]:
             found.add(top)
         elif _OF_PYTHON.search(str(file)):  # its executable stands for these
             continue
-        elif _CODE.search(file.name) or file.suffix in SCRIPTS or os.access(file, os.X_OK):
+        elif _CODE.search(file.name) or file.suffix in SCRIPTS or _is_executable(file):
             found.add(file.resolve())
     return sorted(filter(str.isprintable, map(str, found)))
+
+
+def _is_executable(file: Path) -> bool:
+    """The mode alone does not tell: some machines give it to /etc/hosts, which differs on each."""
+    return os.access(file, os.X_OK) and script_of(file).startswith((b"\x7fELF", b"#!"))
 
 
 def _library_of(path: Path) -> str:

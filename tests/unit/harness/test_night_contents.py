@@ -73,6 +73,15 @@ def test_only_what_nodes_use_is_a_change(root, name, text, also_opened, is_chang
     assert night(root, OPENED + also_opened, before).differs_from(before) is is_change
 
 
+def test_installed_data_is_no_executable_whatever_its_mode(root) -> None:
+    """Such a file may differ on each machine."""
+    for name, text in {"pyvenv.cfg": "", "hosts": "127.0.0.1", "tool": "#!/bin/sh"}.items():
+        write(root, f"env/{name}", text)
+        (root / "env" / name).chmod(0o755)
+
+    assert [*night(root, ["env/hosts", "env/tool"]).installed] == [str(root / "env/tool")]
+
+
 def test_a_file_that_a_run_writes_does_not_count(root) -> None:
     """It has changed since the run began."""
     contents = night(root, ["sql/1"], began_ns=time.time_ns() - 60 * 10**9)
