@@ -367,6 +367,8 @@ def fields_of(found: ServiceDescription, here: Path, protocol: Protocol | None) 
         "faults",
     )
     fields |= {name: value for name in same if (value := getattr(found, name)) is not None}
+    if protocol and protocol.is_original and not found.port:
+        fields["port"] = protocol.port_of(protocol.server)
     methods = vars(DescribedService)
     for name in ("client", "ready", "after_start", "repair"):
         if getattr(found, name):

@@ -40,6 +40,8 @@ class ComposedService(DescribedService):
     """A service whose commands run in containers. The world knows the rest of the deployment."""
 
     deployment: Deployment
+    node_ports: Mapping[str, int] = {}
+    """The nodes of one cluster often have different ports."""
 
     def command(self, node: Node) -> Sequence[str]:
         return self.deployment.containers[node.name].command
@@ -97,6 +99,8 @@ def composed(
         own["description"] = _description(
             {key: getattr(own["description"], key) for key in ("setup", "repair")}, ["-"]
         )
+    if "port" in defined:
+        own["node_ports"] = {}
     if "faults" in defined:
         own["faults_in_searches"] = ()
     own = {key: value for key, value in own.items() if key not in defined}
@@ -191,11 +195,21 @@ def _fields(
         fields = fields_of(_description(settings, members[nodes[0]].command), path.parent, protocol)
     except ValueError as error:
         raise ValueError(f"service {nodes[0]}: x-reprise: {error}") from None
+    if protocol and "port" not in settings:
+        fields["node_ports"] = {name: _port(protocol, one) for name, one in members.items()}
+        fields["port"] = fields["node_ports"][nodes[0]]
     if file:
         fields["client"] = lambda _service, node: clients[file](node)
     stated = deployment.settings.get("promises", {}) | settings.get("promises", {})
     fields["promises"] = {**fields.get("promises", {}), **stated}
     return fields | {"deployment": deployment, "nodes": len(nodes)}
+
+
+def _port(protocol: Protocol, container: Container) -> int:
+    """The options of another program may name a port for something else, such as its web pages."""
+    if not protocol.is_original and protocol.shipped.port in container.ports:
+        return protocol.shipped.port
+    return protocol.port_of(server_of(container))
 
 
 def _description(settings: Mapping[str, Any], command: Sequence[str]) -> ServiceDescription:

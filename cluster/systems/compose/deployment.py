@@ -47,6 +47,8 @@ class Container(msgspec.Struct, frozen=True, kw_only=True):
     image_id: str
     command: tuple[str, ...]
     """With the entrypoint."""
+    image_command: tuple[str, ...] = ()
+    """What the image runs if the file gives no command."""
     environment: dict[str, str] = {}
     """If HOME is missing, it is that of the user."""
     user: str = ""

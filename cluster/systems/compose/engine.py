@@ -17,7 +17,6 @@ from contextlib import suppress
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
-from typing import Any
 
 from cluster.command_name import CALLED
 from cluster.long_waits import named_wait
@@ -56,6 +55,12 @@ class NoDocker(ValueError):
     """Docker is not installed, or its daemon cannot be asked."""
 
 
+class CommandFailed(ValueError):
+    """Its text has the last lines of what the command has `printed`."""
+
+    printed = ""
+
+
 def output_of(command: Sequence[str], timeout_s: float = ANSWER_S) -> str:
     """Return what a command of Docker or Compose prints."""
     try:
@@ -74,7 +79,9 @@ def output_of(command: Sequence[str], timeout_s: float = ANSWER_S) -> str:
                 raise ValueError(obstacle)
         lines = (done.stderr or done.stdout).strip().splitlines()
         lines = [line for line in lines if " level=warning " not in line]
-        raise ValueError(" ".join(" ".join(lines[-_LINES_SHOWN:]).split()))
+        failure = CommandFailed(" ".join(" ".join(lines[-_LINES_SHOWN:]).split()))
+        failure.printed = done.stdout + done.stderr
+        raise failure
     return done.stdout
 
 
@@ -91,7 +98,7 @@ def compose_command() -> list[str]:
 
 def resolved(around: Surroundings) -> Keys:
     """Return a compose file with its variables, anchors and other files filled in."""
-    import yaml  # noqa: PLC0415 - other systems start faster without it
+    from cluster.systems.compose.printed_yaml import read_printed  # noqa: PLC0415 - loads PyYAML
 
     files = [f"--file={file}" for file in around.merged]
     try:
@@ -99,7 +106,7 @@ def resolved(around: Surroundings) -> Keys:
             text = output_of([*compose_command(), "-p", around.project, *files, "config"])
     except ValueError as error:
         raise ValueError(f"Compose cannot read it: {error}") from None
-    project: dict[str, Any] = yaml.safe_load(text.replace("$$", "$"))  # it escapes them again
+    project = read_printed(text)
     project.setdefault("services", {})
     if "name" not in project:  # only Compose 1 leaves it out
         project = {**completed(project, around), "name": around.project}
@@ -139,6 +146,11 @@ def inspected(image: str) -> Keys | None:
             return None
         raise NoDocker(f"Docker cannot be asked for the image {image}: {error}") from None
     return found
+
+
+def build_image(context: str, tag: str, options: Sequence[str]) -> None:
+    """Build with Docker's command, which uses BuildKit where it can; its Python library cannot."""
+    output_of(["docker", "build", "--force-rm", "--tag", tag, *options, "--", context], IMAGE_S)
 
 
 def _pulled(image: str) -> Keys:
@@ -203,9 +215,8 @@ class _Builds:
                 options += ["--file", str(file)]
             elif "dockerfile" in build:  # the context is a URL
                 options += ["--file", build["dockerfile"]]
-            command = ["docker", "build", "--force-rm", "--tag", tag, *options]
             try:
-                output_of([*command, "--", build["context"]], IMAGE_S)
+                build_image(build["context"], tag, options)
             except ValueError as error:
                 notes = passed_over({"services": {name: {"build": build}}})
                 reasons = "; ".join([str(error), *notes])

@@ -35,6 +35,7 @@ _OWN_NAMESPACE = ("", "bridge", "default", "private", "shareable")
 _ADDRESSES = ("ipv4_address", "ipv6_address")
 _REASONS = {
     "ports": "no port is published",
+    "host-gateway": "programs of this machine are no part of a run; add them as services",
     "networks": "all nodes share one network",
 }
 
@@ -138,6 +139,8 @@ def _passed_over(service: Keys) -> Iterator[str]:
             yield from (f"{key}.{one}" for one in others if value[one])
         elif key in ("configs", "secrets"):
             yield from (f"{key}.{one}" for keys in value for one in {*keys} - {"source", "target"})
+        elif key == "extra_hosts":
+            yield from (one for one in extra_hosts_of(service).values() if one == "host-gateway")
         elif key == "tmpfs":
             yield from ("the options of tmpfs" for one in value if ":" in one)
         elif key == "volumes":

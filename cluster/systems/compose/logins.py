@@ -23,6 +23,7 @@ def server_of(container: Container) -> Server:
         container.image,
         folders=(container.folder, *writable),
         read=partial(_text_at, container),
+        image_command=container.image_command,
     )
 
 

@@ -143,6 +143,7 @@ def _container(node: str, name: str, image: Keys, project: Keys) -> Container:
         folder=service.get("working_dir") or usual.get("WorkingDir") or "/",
         names=tuple(dict.fromkeys(_names(node, name, project))),
         generated_names=_generated_names(node, name, project),
+        image_command=tuple(usual.get("Cmd") or ()),
         extra_hosts=extra_hosts_of(service),
         mounts=_mounts(service, usual, project),
         read_only=bool(service.get("read_only")),

@@ -7,6 +7,7 @@ from contextlib import aclosing
 from typing import Final
 
 from cluster.systems import nats, rabbitmq
+from cluster.systems.protocols.ports import PortSettings
 from cluster.systems.protocols.protocol import Protocol
 from cluster.systems.protocols.server import Server
 from cluster.systems.system import Node
@@ -20,6 +21,9 @@ class Nats(Protocol):
 
     shipped = nats.Nats
     signs = r"\bnats\b"
+    port_settings = PortSettings(
+        "nats-server", ("-p", "--port", "-port"), (), ("NATS_CLIENT_PORT_NUMBER",)
+    )
     login_keys = ("user", "password")
 
     @classmethod
@@ -61,6 +65,9 @@ class RabbitMQ(Protocol):
 
     shipped = rabbitmq.RabbitMQ
     signs = r"\brabbitmq\b"
+    port_settings = PortSettings(
+        variables=("RABBITMQ_NODE_PORT",), of_bitnami=("RABBITMQ_NODE_PORT_NUMBER",)
+    )
 
     @classmethod
     def login_of(cls, server: Server) -> dict[str, str]:
@@ -70,9 +77,8 @@ class RabbitMQ(Protocol):
             "password": ["RABBITMQ_DEFAULT_PASS", "RABBITMQ_PASSWORD"],
             "database": ["RABBITMQ_DEFAULT_VHOST", "RABBITMQ_VHOST"],
         }
-        # The official image ignores the second names, which may be meant for the application.
-        is_official = "RABBITMQ_VERSION" in server.environment and not server.is_bitnami
-        found = {key: server.variable(*names[key][: 1 if is_official else 2]) for key in names}
+        known = 1 if server.is_official else 2
+        found = {key: server.variable(*names[key][:known]) for key in names}
         return found | {"user": found["user"] or user, "password": found["password"] or password}
 
     def methods(self, node: Node) -> frozenset[str]:

@@ -6,6 +6,7 @@ import asyncio
 from contextlib import aclosing, closing
 
 from cluster.systems import etcd, zookeeper
+from cluster.systems.protocols.ports import PortSettings
 from cluster.systems.protocols.protocol import ConnectsLater, Protocol
 from cluster.systems.protocols.server import Server
 from cluster.systems.system import Node
@@ -18,6 +19,9 @@ class Etcd(ConnectsLater):
 
     shipped = etcd.Etcd
     signs = r"\betcd\b"
+    port_settings = PortSettings(
+        "etcd", ("--listen-client-urls", "-listen-client-urls"), ("ETCD_LISTEN_CLIENT_URLS",)
+    )
     login_keys = ("user", "password")
 
     @classmethod
@@ -39,6 +43,7 @@ class ZooKeeper(Protocol):
 
     shipped = zookeeper.ZooKeeper
     signs = r"\b(zookeeper|zkServer)\b"
+    port_settings = PortSettings(of_bitnami=("ZOO_PORT_NUMBER", "ZOOKEEPER_CLIENT_PORT"))
     login_keys = ()
 
     def methods(self, node: Node) -> frozenset[str]:

@@ -13,6 +13,7 @@ from typing import Final
 from uuid import uuid4
 
 from cluster.systems import mongodb
+from cluster.systems.protocols.ports import PortSettings
 from cluster.systems.protocols.protocol import Protocol
 from cluster.systems.protocols.server import Server
 from cluster.systems.replies import decoding
@@ -28,13 +29,14 @@ class MongoDB(Protocol):
 
     shipped = mongodb.MongoDB
     signs = r"\b(mongo|mongod|mongodb|MONGO_VERSION)\b"
+    port_settings = PortSettings("mongo[ds]", ("--port",), (), ("MONGODB_PORT_NUMBER",))
 
     @classmethod
     def login_of(cls, server: Server) -> dict[str, str]:
         for start in ("MONGO_INITDB_ROOT", "MONGODB_INITDB_ROOT"):
             if password := server.variable(f"{start}_PASSWORD"):
                 return {"user": server.variable(f"{start}_USERNAME"), "password": password}
-        if "MONGO_VERSION" in server.environment:  # the official image ignores all others
+        if server.is_official:
             return {}
         if password := server.variable("MONGODB_ROOT_PASSWORD"):
             return {"user": server.variable("MONGODB_ROOT_USER"), "password": password}

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar, Final
 
 from cluster.systems import maelstrom
+from cluster.systems.protocols.ports import PortSettings
 from cluster.systems.protocols.server import Server
 from cluster.systems.shipped import ANSWER_S
 from cluster.systems.system import Node, System
@@ -38,6 +39,7 @@ class Protocol(ABC):
     image or a variable. Other programs may speak only a part of the protocol.
     """
     login_keys: ClassVar[Sequence[str]] = LOGIN
+    port_settings: ClassVar[PortSettings] = PortSettings()
 
     server: Server
     nodes: int = 1
@@ -56,6 +58,11 @@ class Protocol(ABC):
     def login_of(cls, server: Server) -> dict[str, str]:  # noqa: ARG003 - for subclasses
         """Return the login that the official or the Bitnami image sets up. Parts may be empty."""
         return {}
+
+    @classmethod
+    def port_of(cls, server: Server) -> int:
+        """Return the port that the settings of a server state, or else the usual one."""
+        return cls.port_settings.port_of(server) or cls.shipped.port
 
     @property
     def is_original(self) -> bool:

@@ -8,6 +8,7 @@ from contextlib import aclosing
 from typing import Final
 
 from cluster.systems import redis
+from cluster.systems.protocols.ports import PortSettings, port_in
 from cluster.systems.protocols.protocol import ConnectsLater
 from cluster.systems.protocols.server import Server, split
 from cluster.systems.redis_client import KeyValueClient
@@ -27,13 +28,29 @@ class Redis(ConnectsLater):
 
     shipped = redis.Redis
     signs = rf"{_PROGRAM}|/scripts/(redis|valkey)/|\b(REDIS|VALKEY)_VERSION\b|\bredis/redis-stack"
+    port_settings = PortSettings(
+        _PROGRAM, ("--port",), (), ("REDIS_PORT_NUMBER", "VALKEY_PORT_NUMBER")
+    )
 
     @classmethod
     def login_of(cls, server: Server) -> dict[str, str]:
         of_bitnami = server.variable("REDIS_PASSWORD", "VALKEY_PASSWORD")
         stated = _setting(server, "requirepass")
+        if stated and _starts_plainly(server):
+            return {"password": stated}
         # An entrypoint may fill the variable into a template of the configuration.
         return {"password": server.option("--requirepass") or of_bitnami or stated}
+
+    @classmethod
+    def port_of(cls, server: Server) -> int:
+        return port_in(_setting(server, "port")) or super().port_of(server)
+
+    @property
+    def is_original(self) -> bool:
+        """Some images of Redis 8 have no telling variable, and a file may give only options."""
+        server = self.server
+        is_usual = _starts_plainly(server) and re.search(_PROGRAM, " ".join(server.image_command))
+        return super().is_original or (bool(is_usual) and not self.only_client)
 
     def unconnected(self, node: Node) -> KeyValueClient:
         kind = redis.Client if self.is_original else KeyValueClient
@@ -95,6 +112,12 @@ def _arguments(server: Server) -> list[str] | None:
     return words[1:] if words[1:] and re.fullmatch(r"--.+|.*\.conf", words[1]) else None
 
 
+def _starts_plainly(server: Server) -> bool:
+    """Return whether no script but the official entrypoint runs, so no variable is a setting."""
+    is_known = re.search(rf"^docker-entrypoint\.sh$|{_PROGRAM}$", "".join(server.command[:1]))
+    return bool(is_known) and server.words == [*server.command] and _arguments(server) is not None
+
+
 def _configuration(server: Server) -> str | None:
     """Return the text of the configuration file: empty without one, None if it is not known."""
     arguments = _arguments(server)
@@ -111,7 +134,7 @@ def _shows_all_settings(server: Server) -> bool:
 
 def _setting(server: Server, name: str) -> str:
     """Return what the command, a variable with flags or the configuration file states."""
-    flags = Server(split(server.variable(*_FLAGS)))
+    flags = Server([] if _starts_plainly(server) else split(server.variable(*_FLAGS)))
     lines = re.findall(rf"(?im)^[ \t]*{name}[ \t]+(\S.*)", _configuration(server) or "")
     in_file = split(lines[-1])[0] if lines else ""
     return server.option(f"--{name}") or flags.option(f"--{name}") or in_file

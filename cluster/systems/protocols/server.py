@@ -11,6 +11,13 @@ from itertools import pairwise
 
 _SUBSTITUTION = re.compile(r"\$\((?:cat |<) *\"?([^\s)\"]+)\"?\)")
 _VARIABLE = re.compile(r"\$\{(\w+)(?::?\?[^}]*)?\}|\$(\w+)")
+_OFFICIAL_IMAGE = re.compile(
+    r"(docker\.io/)?(library/)?"
+    r"(postgres|mysql|mariadb|mongo|redis|valkey/valkey|rabbitmq|nats|zookeeper)([:@].*)?"
+)
+_OFFICIAL_VARIABLES = frozenset(
+    {"PG_MAJOR", "MYSQL_MAJOR", "MARIADB_VERSION", "MONGO_VERSION", "RABBITMQ_VERSION"}
+)
 
 
 @dataclass(frozen=True)
@@ -24,6 +31,8 @@ class Server:
     """Where a container may have its data; empty if the server runs in none."""
     read: Callable[[str], str | None] = lambda _path: None
     """Returns the text of a file that the server sees, if that is known before it starts."""
+    image_command: Sequence[str] = ()
+    """What its image runs if the file gives no command."""
 
     @cached_property
     def words(self) -> list[str]:
@@ -38,6 +47,22 @@ class Server:
     def is_bitnami(self) -> bool:
         """Whether its image is one of Bitnami, or is built from one."""
         return "BITNAMI_APP_NAME" in self.environment or "bitnami" in self.image
+
+    @property
+    def is_official(self) -> bool:
+        """Whether its image is an official one, or is built from one. These ignore the variables of
+        other images, which a file may have for its application.
+        """
+        return not self.is_bitnami and bool(
+            _OFFICIAL_IMAGE.fullmatch(self.image)
+            or _OFFICIAL_VARIABLES.intersection(self.environment)
+            or "docker-entrypoint.sh" in self.command[:1]
+        )
+
+    @property
+    def has_only_options(self) -> bool:
+        """Whether options follow its first word, and no script."""
+        return self.words == [*self.command] and "".join(self.command[1:2]).startswith("-")
 
     def variable(self, *names: str) -> str:
         """Return the first of these variables that is set, itself or as ``NAME_FILE``."""

@@ -7,6 +7,7 @@ from contextlib import aclosing, closing
 from typing import Any, Final
 
 from cluster.systems import mariadb, mysql, postgresql
+from cluster.systems.protocols.ports import PortSettings
 from cluster.systems.protocols.protocol import ConnectsLater, Protocol
 from cluster.systems.protocols.server import Server
 from cluster.systems.system import Node
@@ -33,6 +34,9 @@ class PostgreSQL(ConnectsLater):
 
     shipped = postgresql.PostgreSQL
     signs = r"\b(postgres|postgresql|patroni|spilo|PGDATA|PG_MAJOR)\b(?!:/)"
+    port_settings = PortSettings(
+        "postgres", ("-p", "--port", "port"), ("PGPORT",), ("POSTGRESQL_PORT_NUMBER",)
+    )
 
     @classmethod
     def login_of(cls, server: Server) -> dict[str, str]:
@@ -41,7 +45,8 @@ class PostgreSQL(ConnectsLater):
             return server.variable(*(f"{start}_{end}" for start in starts for end in ends))
 
         of_cluster = server.variable("PATRONI_SUPERUSER_PASSWORD", "PGPASSWORD_SUPERUSER")
-        if password := variable("POSTGRES_PASSWORD") or of_cluster:
+        of_bitnami = "" if server.is_official else variable("POSTGRES_PASSWORD")
+        if password := of_bitnami or of_cluster:
             return {"user": server.variable("PATRONI_SUPERUSER_USERNAME"), "password": password}
         if _has_plain_user(server):
             return {
@@ -75,7 +80,7 @@ class PostgreSQL(ConnectsLater):
 def _has_plain_user(server: Server) -> bool:
     """Bitnami's user owns one database, while that of the official image is a superuser."""
     names = ("POSTGRESQL_USERNAME", "POSTGRESQL_USER")
-    return server.is_bitnami or bool(server.variable(*names))
+    return server.is_bitnami or (bool(server.variable(*names)) and not server.is_official)
 
 
 class MariaDB(Protocol):
@@ -83,13 +88,22 @@ class MariaDB(Protocol):
 
     shipped = mariadb.MariaDB
     signs = r"\b(mariadbd?|mysqld?|mysqld_safe|percona|MARIADB_VERSION|MYSQL_VERSION)\b"
+    port_settings = PortSettings(
+        "(mariadbd|mysqld)([-_]safe)?",
+        ("--port", "-P"),
+        ("MYSQL_TCP_PORT",),
+        ("MARIADB_PORT_NUMBER", "MYSQL_PORT_NUMBER"),
+    )
 
     @classmethod
     def login_of(cls, server: Server) -> dict[str, str]:
         def variable(end: str) -> str:
+            if "MYSQL_MAJOR" in server.environment:  # MariaDB reads both, but MySQL only its own
+                return server.variable(f"MYSQL_{end}")
             return server.variable(f"MARIADB_{end}", f"MYSQL_{end}")
 
-        root = {"user": variable("ROOT_USER"), "password": variable("ROOT_PASSWORD")}
+        name = "" if server.is_official else variable("ROOT_USER")
+        root = {"user": name, "password": variable("ROOT_PASSWORD")}
         usual_host = "localhost" if "mysql/mysql-server" in server.image else "%"
         admits_root = (variable("ROOT_HOST") or usual_host) == "%"
         if root["password"] and admits_root and not variable("RANDOM_ROOT_PASSWORD"):

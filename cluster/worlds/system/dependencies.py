@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import re
 import time
 from collections.abc import Awaitable, Callable, Mapping
 
 from cluster.long_waits import named_wait
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.compose.left_out import how_to_leave_out
+from cluster.systems.refused_logins import LOGIN_REFUSED
 from cluster.systems.services import has_client
 from cluster.systems.system import System
 from cluster.worlds.errors import WorldFailed
@@ -24,7 +24,6 @@ FIRST_START_S = 120.0
 _QUIET_NS, _BUSY_MAX_NS = 1_000_000_000, 20_000_000_000
 """A container that cannot be asked is ready once it writes nothing, or at the second time."""
 _STARTS_MAX = 20
-_LOGIN_REFUSED = re.compile(r"NOAUTH|WRONGPASS|password authentication failed")
 _LOGIN_S = 10.0
 """How long a node may refuse the login: its entrypoint may still be creating users."""
 _ONE_USER = (
@@ -104,14 +103,15 @@ class FirstStart:
         if slot.may_be_job(is_first_start=True) and not container.health and self._is_busy(slot):
             return "it is still writing"
         reason = (await readiness.not_ready(self._system, [slot])).get(name, "")
-        if _LOGIN_REFUSED.search(reason):
+        if LOGIN_REFUSED.search(reason):
             self._note_refused_login(name, reason)
         return reason
 
     def _advice(self, name: str) -> str:
-        """Return how to run without a node that does not start, unless clients need it."""
+        """Return what to do about a node that does not start."""
         if has_client(type(self._slots[name].service)):
-            return ""
+            port = self._slots[name].node.port
+            return f"; if it does not listen on {port}, give its x-reprise a `port`" if port else ""
         return f"; {how_to_leave_out(self._containers[name].service)}"
 
     def _note_refused_login(self, name: str, reason: str) -> None:

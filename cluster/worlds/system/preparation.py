@@ -30,7 +30,7 @@ def make_slots(system: System, names: Sequence[str], hosts: SystemHosts) -> dict
                 name,
                 number=number,
                 address=host.address,
-                port=service.port,
+                port=getattr(service, "node_ports", {}).get(name, service.port),
                 data=host.data,
                 folder=host.folder,
                 runs=partial(_run, system, service, hosts, host),

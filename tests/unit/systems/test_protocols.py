@@ -10,11 +10,13 @@ import pytest
 
 from cluster.systems.compose.composed import composed
 from cluster.systems.compose.logins import login_of, password_files
+from cluster.systems.compose.printed_yaml import read_printed
 from cluster.systems.compose.reader import deployment_of
 from cluster.systems.described import described
 from cluster.systems.protocols import PROTOCOLS
 from cluster.systems.protocols.mongodb import scram_answer
 from cluster.systems.protocols.server import Server
+from cluster.systems.refused_logins import LOGIN_REFUSED
 from cluster.systems.services import tells_leader
 from cluster.systems.system import Node, Service
 from cluster.weakness import known_as
@@ -60,6 +62,10 @@ def node(name="n1", data=Path()):
         ("mongodb", "MONGO_VERSION=8 MONGODB_PASSWORD=p", "//"),
         ("rabbitmq", "RABBITMQ_DEFAULT_USER=u RABBITMQ_DEFAULT_PASS=p", "u/p/"),
         ("rabbitmq", "BITNAMI_APP_NAME=rabbitmq", "user/bitnami/"),
+        ("postgresql", "PG_MAJOR=16 POSTGRESQL_USER=u POSTGRES_PASSWORD=p", "/p/"),
+        ("mysql", "MYSQL_MAJOR=8 MYSQL_ROOT_USER=u MYSQL_ROOT_PASSWORD=r", "/r/"),
+        ("mysql", "MYSQL_MAJOR=8 MARIADB_ROOT_PASSWORD=m MYSQL_ROOT_PASSWORD=r", "/r/"),
+        ("mysql", "BITNAMI_APP_NAME=x MYSQL_ROOT_USER=u MYSQL_ROOT_PASSWORD=r", "u/r/"),
         ("nats", "NATS_PASSWORD=p", "nats/p/"),
         ("redis", "VALKEY_PASSWORD=p", "/p/"),
         ("etcd", "BITNAMI_APP_NAME=etcd ETCD_ROOT_PASSWORD=p", "/p/"),
@@ -183,3 +189,74 @@ def test_the_repair_of_postgresql_removes_only_blank_lock_files(tmp_path):
         (tmp_path / name / "postmaster.pid").write_bytes(content)
     PROTOCOLS["postgresql"](Server(["postgres"])).repair(node(data=tmp_path))
     assert [file.parent.name for file in tmp_path.glob("*/*")] == ["held"]
+
+
+@pytest.mark.parametrize(
+    ("protocol", "command", "variables", "port"),
+    [
+        ("redis", "redis-server --port 6380", "", 6380),
+        ("redis", "run.sh", "REDIS_PORT_NUMBER=7001", 7001),
+        ("redis", "docker-entrypoint.sh redis-server", "REDIS_PORT_NUMBER=7001", 6379),
+        ("postgresql", "postgres", "PGPORT=5433", 5433),
+        ("postgresql", "docker-entrypoint.sh -c port=5434", "PGPORT=5433", 5434),
+        ("postgresql", "postgres -p 5435 -D /data/postgres", "", 5435),
+        ("postgresql", "sh -c 'pg_basebackup -U postgres -p 6000 && postgres'", "", 5432),
+        ("mysql", "mysqld --port=3307", "", 3307),
+        ("mongodb", "sh -c 'mongod --port 27018 & mongosh --port 27019'", "", 27018),
+        ("etcd", "etcd --listen-client-urls http://0.0.0.0:4001,http://a:1", "", 4001),
+        ("nats", "/nats-server -js -p 4223", "", 4223),
+        ("rabbitmq", "rabbitmq-server", "RABBITMQ_NODE_PORT=5673", 5673),
+        ("zookeeper", "run.sh", "ZOO_PORT_NUMBER=2182", 2182),
+    ],
+)
+def test_a_protocol_uses_the_port_that_the_file_states(protocol, command, variables, port):
+    """The port in ``x-reprise`` wins."""
+    keys = {"command": command, "environment": dict(one.split("=") for one in variables.split())}
+
+    assert system(protocol, **keys).port == port
+    assert system(protocol, **keys, **{"x-reprise": {"protocol": protocol, "port": 9}}).port == 9
+
+
+def test_the_nodes_of_redis_8_are_recognised_each_with_its_port():
+    """Its image has no version among its variables, and ignores REDIS_ARGS."""
+    config = {"Entrypoint": ["docker-entrypoint.sh"], "Cmd": ["redis-server"]}
+    keys = {"image": "box", "x-reprise": {"protocol": "redis"}}
+    keys["environment"] = {"REDIS_ARGS": "--appendonly yes"}
+    ports = {"a": 7001, "b": 7002}
+    services = {name: {**keys, "command": f"--port {port}"} for name, port in ports.items()}
+    images = {name: {"Id": "box", "Config": config} for name in ports}
+
+    found = composed(deployment_of({"services": services}, images), Path("/app/compose.yaml"))
+
+    assert found.node_ports == ports
+    assert "log of Redis is off" in found.deployment.notes[-1]
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "nats: 'Authorization Violation'",
+        "etcdserver: authentication failed, invalid user ID or password",
+        "Authentication failed.",
+        "Access denied for user 'u'@'localhost' (using password: YES)",
+        'password authentication failed for user "u"',
+        "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN.",
+    ],
+)
+def test_a_refused_login_is_recognised_for_every_protocol(words):
+    """Real servers have said these."""
+    assert LOGIN_REFUSED.search(words)
+
+
+def test_a_text_that_compose_prints_without_quotes_stays_a_text():
+    """Numbers and switches keep their types."""
+    assert read_printed("a: [=, <<, 2024-13-01, 0x_, $$b, 7, 0.5, true, null]\nb:") == {
+        "a": ["=", "<<", "2024-13-01", "0x_", "$b", 7, 0.5, True, None],
+        "b": None,
+    }
+
+
+def test_host_gateway_is_named_as_without_effect():
+    """An address is honoured."""
+    assert "host-gateway" in deployment("redis", extra_hosts=["host=host-gateway"]).notes[0]
+    assert not deployment("redis", extra_hosts=["host=10.0.0.1"]).notes

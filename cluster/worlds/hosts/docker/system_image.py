@@ -10,15 +10,15 @@ import hashlib
 import shutil
 import tempfile
 from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
 
+from cluster.long_waits import named_wait
+from cluster.systems.compose.engine import CommandFailed, build_image
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.docker.base import base_image, has_image
-from cluster.worlds.hosts.docker.waits import await_image
 from cluster.worlds.hosts.docker.wheels import IMAGE
 
 if TYPE_CHECKING:
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 
 
 NAME = "reprise-system"
-_LABELS = {"reprise": "system-image"}
-_LOG_CHARACTERS = 2000
+_LABEL = "reprise=system-image"
+_LOG_LINES = 30
 
 
 class ImageSource(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,18 +53,18 @@ def system_image(
         return base_image(client, source.image, say)
     if source.dockerfile:
         say(f"building {source.dockerfile}")
-        return _own_build(client, Path(source.dockerfile))
+        return _own_build(Path(source.dockerfile))
     base = base_image(client, base, say)
     return _with_packages(client, base, source.install, say) if source.install else base
 
 
-def _own_build(client: DockerClient, dockerfile: Path) -> str:
+def _own_build(dockerfile: Path) -> str:
     """Build the user's Dockerfile. Docker's cache makes that quick if nothing has changed."""
     if not dockerfile.is_file():
         raise WorldMissing(f"there is no Dockerfile {dockerfile}")
     hashed = hashlib.sha256(str(dockerfile).encode()).hexdigest()[:12]
     tag = f"{NAME}:own-{hashed}"
-    _build(client, dockerfile.parent, dockerfile.name, tag, {})
+    _build(dockerfile, tag, {})
     return tag
 
 
@@ -79,28 +79,18 @@ def _with_packages(
         with tempfile.TemporaryDirectory(prefix="reprise-image-") as scratch:
             shutil.copy(file, Path(scratch, "Dockerfile"))
             arguments = {"BASE_IMAGE": base, "INSTALL": install}
-            _build(client, Path(scratch), "Dockerfile", tag, arguments)
+            _build(Path(scratch, "Dockerfile"), tag, arguments)
     return tag
 
 
-def _build(
-    client: DockerClient, context: Path, dockerfile: str, tag: str, arguments: dict[str, str]
-) -> None:
-    from docker.errors import APIError, BuildError  # noqa: PLC0415 - an extra
-
+def _build(dockerfile: Path, tag: str, arguments: dict[str, str]) -> None:
+    options = [f"--file={dockerfile}", f"--label={_LABEL}"]
+    options += [f"--build-arg={name}={value}" for name, value in arguments.items()]
     try:
-        build = partial(
-            client.images.build,
-            path=str(context),
-            dockerfile=dockerfile,
-            tag=tag,
-            buildargs=arguments,
-            labels=_LABELS,
-            rm=True,
-            forcerm=True,
-        )
-        await_image(f"build {tag}", build)
-    except (APIError, BuildError) as error:
-        lines = getattr(error, "build_log", ())
-        log = "".join(line.get("stream", "") for line in lines)[-_LOG_CHARACTERS:]
-        raise WorldFailed(f"the image {tag} could not be built: {error}\n{log}".strip()) from None
+        with named_wait(f"Docker to build {tag}"):
+            build_image(str(dockerfile.parent), tag, options)
+    except CommandFailed as error:
+        log = "\n".join(error.printed.splitlines()[-_LOG_LINES:])
+        raise WorldFailed(f"the image {tag} could not be built:\n{log}") from None
+    except ValueError as error:
+        raise WorldFailed(f"the image {tag} could not be built: {error}") from None

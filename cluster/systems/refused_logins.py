@@ -1,0 +1,15 @@
+"""The words with which the server of each protocol refuses a login."""
+
+import re
+from typing import Final
+
+_WORDS: Final = {
+    "redis": "NOAUTH|WRONGPASS",
+    "postgresql": 'authentication failed|no pg_hba.conf entry|role ".*" does not exist',
+    "mysql": "Access denied for user|is not allowed to connect",
+    "mongodb": "Authentication failed",
+    "etcd": "authentication failed",
+    "nats": "Authorization Violation",
+    "rabbitmq": "ACCESS_REFUSED|NOT_ALLOWED",
+}
+LOGIN_REFUSED: Final = re.compile("|".join(_WORDS.values()))
