@@ -20,8 +20,16 @@ from collections.abc import Set as AbstractSet
 from typing import Annotated, Any
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.errors import UserMistake, allowed_names
+from harness.fault_names import (
+    fault_name,
+    listed_faults,
+    stored_nemeses,
+    stored_step,
+    stored_word,
+)
 from harness.history.joint import JOINABLE, may_join
 from harness.history.operation import Kind
 from harness.toml_reader import NotToml, parse_toml
@@ -270,12 +278,36 @@ def load_scenario(text: str, known: Known) -> Scenario:
         raw["concurrency"] = parse_concurrency(spelled, raw.get("nodes", 5))
     if _is_dumped(raw):
         raw.setdefault("zeros", False)  # the releases without this key left none
-    scenario = _converted(raw)
+    scenario = with_stored_words(_converted(raw), known)
     _refuse_dates("options", scenario.options)
     for number, fault in enumerate(scenario.faults):
         _refuse_dates(f"faults[{number}].value", fault.value)
     check_names(scenario, known)
     return scenario
+
+
+def with_stored_words(scenario: Scenario, known: Known) -> Scenario:
+    """Return `scenario` with the words that runs store for its faults (`harness.fault_names`)."""
+    # Any other operation that a fault waits for may be a client's, whatever it is called.
+    operations = {fault.f: stored_word(fault.f, "operation") for fault in scenario.faults}
+    faults = []
+    for fault in scenario.faults:
+        value = dict(fault.value)
+        if isinstance(steps := value.get("steps"), list):
+            value["steps"] = [stored_step(one) if isinstance(one, str) else one for one in steps]
+        when = _stored_moment(fault.when, operations)
+        faults.append(replace(fault, f=operations[fault.f], value=value, when=when))
+    return replace(scenario, nemesis=stored_nemeses(scenario.nemesis, known.nemeses), faults=faults)
+
+
+def _stored_moment(when: Any, operations: Mapping[str, str]) -> Any:
+    if isinstance(when, After | Trigger) and when.f in operations:
+        when = replace(when, f=operations[when.f])
+    if not isinstance(when, Trigger):
+        return when
+    if when.event == "fault":
+        when = replace(when, action=stored_word(when.action, "event"))
+    return replace(when, after=_stored_moment(when.after, operations))
 
 
 def _is_dumped(raw: Mapping[str, Any]) -> bool:
@@ -345,9 +377,9 @@ def check_names(scenario: Scenario, known: Known) -> None:
         _check_name("workload", workload, known.workloads)
     _check_name("world", scenario.world, known.worlds)
     for number, name in enumerate(scenario.nemesis):
-        _check_name(f"nemesis[{number}]", name, known.nemeses)
+        _check_fault(f"nemesis[{number}]", name, known.nemeses)
     if NO_NEMESIS in scenario.nemesis and len(scenario.nemesis) > 1:
-        others = ", ".join(name for name in scenario.nemesis if name != NO_NEMESIS)
+        others = listed_faults(name for name in scenario.nemesis if name != NO_NEMESIS)
         raise ScenarioError(
             f"nemesis: {NO_NEMESIS!r} means no faults; it cannot be combined with {others}"
         )
@@ -356,7 +388,7 @@ def check_names(scenario: Scenario, known: Known) -> None:
     if scenario.compat:
         _check_name("compat", scenario.compat, known.compats)
     for number, fault in enumerate(scenario.faults):
-        _check_name(f"faults[{number}].f", fault.f, known.faults)
+        _check_fault(f"faults[{number}].f", fault.f, known.faults)
         if isinstance(fault.when, OnEvent):
             _check_trigger(f"faults[{number}].when", fault.when)
 
@@ -385,6 +417,12 @@ def _check_trigger(where: str, trigger: Trigger) -> None:
 def _check_name(key: str, name: str, allowed: Iterable[str]) -> None:
     if name not in allowed:
         raise ScenarioError(f"{key}: {name!r} is unknown; {allowed_names(name, allowed)}")
+
+
+def _check_fault(key: str, word: str, stored: AbstractSet[str]) -> None:
+    if word not in stored:
+        hint = allowed_names(word, {*map(fault_name, stored)})
+        raise ScenarioError(f"{key}: {word!r} is unknown; {hint}")
 
 
 def _refuse_dates(key: str, value: object) -> None:

@@ -14,6 +14,9 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from harness.fault_names import (
+    stored_nemeses,
+)
 from harness.scenario import FaultEntry
 from nemesis.clients import ClientsNemesis, clients
 from nemesis.clock import ClockNemesis, clock
@@ -186,6 +189,11 @@ class _ByOperation(Mapping[str, _Value]):
 OPERATIONS = _ByOperation(lambda kind: frozenset(kind.needs))
 """Operation that a scenario file may name as a fault -> the abilities that its world must have."""
 ARGUMENTS = _ByOperation(lambda kind: (kind.untargeted, kind.targeted))
+
+
+def nemeses_in(faults: Iterable[str]) -> list[str]:
+    """Return the keys of `NEMESES` for the attribute `faults` of a system or a service."""
+    return stored_nemeses(faults, NEMESES)
 
 
 def strikes_of(name: str, options: Mapping[str, Any]) -> frozenset[str]:

@@ -16,6 +16,9 @@ import msgspec
 
 from cluster.node_names import by_service
 from harness.errors import UserMistake, allowed_names
+from harness.fault_names import (
+    fault_name,
+)
 from harness.scenario import SECONDS_MAX, THERE, FaultEntry
 from nemesis.targets import DOWN, TARGETS, service_words
 
@@ -87,30 +90,36 @@ class FaultKind(msgspec.Struct, frozen=True):
 
 def check_arguments(kind: FaultKind, fault: FaultEntry, nodes: Sequence[str], groups: int) -> None:
     """Raise UserMistake if the targets or arguments of `fault` do not fit its `kind`."""
+    f = fault_name(fault.f)
     shape = kind.targeted if fault.targets else kind.untargeted
     if shape is None or (shape is DrawnDuration and "target" not in fault.value):
         needs = "takes no targets" if fault.targets else "needs targets"
-        raise UserMistake(f"{fault.f} {needs}")
+        raise UserMistake(f"{f} {needs}")
     for target in fault.targets:
-        check_word(
-            f"{fault.f}: target", target, [*nodes, *TARGETS, DOWN, THERE, *service_words(nodes)]
-        )
+        check_word(f"{f}: target", target, [*nodes, *TARGETS, DOWN, THERE, *service_words(nodes)])
     given = dict(fault.value)
     if fault.targets or "order" in given:
         group = given.pop("group", 0)
         if group not in range(groups):
             allowed = "0 (the nodes have one group)" if groups == 1 else f"0 to {groups - 1}"
-            raise UserMistake(f"{fault.f}: group {group!r} does not exist; allowed: {allowed}")
+            raise UserMistake(f"{f}: group {group!r} does not exist; allowed: {allowed}")
     for name in given:
-        check_word(f"{fault.f}: argument", name, shape.__struct_fields__)
+        check_word(f"{f}: argument", name, shape.__struct_fields__)
     try:
         msgspec.convert(given, shape)
     except msgspec.ValidationError as error:
-        raise UserMistake(f"{fault.f}: {error}") from None
+        raise UserMistake(f"{f}: {error}") from None
     if sorted(given.get("order", nodes)) not in map(sorted, [nodes, *by_service(nodes).values()]):
-        raise UserMistake(f"{fault.f}: order must hold every node once: {', '.join(nodes)}")
+        raise UserMistake(f"{f}: order must hold every node once: {', '.join(nodes)}")
     if kind.check is not None:
         kind.check(given, nodes)
+
+
+def check_fault_word(what: str, word: str, stored: Collection[str]) -> None:
+    """As `check_word` for the `stored` words of faults; the message has their names."""
+    if word not in stored:
+        hint = allowed_names(word, {*map(fault_name, stored)})
+        raise UserMistake(f"{what} {word!r} is unknown; {hint}")
 
 
 def check_word(what: str, word: str, allowed: Collection[str]) -> None:

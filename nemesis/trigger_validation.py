@@ -6,6 +6,9 @@ The syntax of triggers is checked where the scenario is read (`harness.scenario`
 from collections.abc import Callable, Sequence
 
 from harness.errors import UserMistake
+from harness.fault_names import (
+    fault_name,
+)
 from harness.scenario import THERE, FaultEntry, OnEvent
 from harness.triggers import ROLES, Trigger, chain_of
 from nemesis.fault_arguments import check_word
@@ -21,7 +24,9 @@ def check_trigger_names(
     """
     if not isinstance(fault.when, OnEvent):
         if THERE in fault.targets:
-            raise UserMistake(f"{fault.f}: target {THERE!r} needs a moment of kind 'event'")
+            raise UserMistake(
+                f"{fault_name(fault.f)}: target {THERE!r} needs a moment of kind 'event'"
+            )
         return
     for trigger in chain_of(fault.when):
         if trigger.on:
@@ -30,5 +35,6 @@ def check_trigger_names(
             check_point(trigger)
     if THERE in fault.targets and fault.when.event in ("fault", "operation"):
         raise UserMistake(
-            f"{fault.f}: target {THERE!r}: an event {fault.when.event!r} belongs to no single node"
+            f"{fault_name(fault.f)}: target {THERE!r}: "
+            f"an event {fault.when.event!r} belongs to no single node"
         )

@@ -18,6 +18,7 @@ from typing import Any, Final
 
 import msgspec
 
+from harness.fault_names import fault_name
 from harness.history.operation import NEMESIS, Operation
 from harness.history.promised import is_call
 from reports.wording import compact
@@ -120,7 +121,7 @@ def _row(invoked: Operation, completed: Operation | None, end_ns: int, text: str
         start_us=invoked.time_ns // 1000,
         end_us=end_us,
         process=invoked.process,
-        f=invoked.f,
+        f=fault_name(invoked.f) if invoked.process == NEMESIS else invoked.f,
         type=completed.type if completed is not None else "info",
         node=(completed.node if completed is not None else "") or invoked.node,
         text=_text(invoked, completed) if text is None else text,

@@ -13,6 +13,9 @@ from typing import Any, Final
 from harness.checkers.run.accounts import unanswered_kinds, used_up_kinds
 from harness.checkers.signature import Cause
 from harness.checkers.stored_traits import stored_traits
+from harness.fault_names import (
+    fault_name,
+)
 from harness.records.cause_groups import signature_of
 from harness.run_result import Guarantee, RunResult
 from reports.fault_spans import is_fault
@@ -157,13 +160,13 @@ def faults_phrase(results: Iterable[Mapping[str, Any]]) -> str:
     totals = _totals([RunResult.of(one) for one in results])
     named = {fact for fact, _, _ in _FAULTS}
     rest = [
-        f"{total:,} × {name}"
+        f"{total:,} × {fault_name(name)}"
         for fact, total in sorted(totals.items())
         if fact not in named and (name := _entry(fact, "faults")) and is_fault(name)
     ]
     # What a named nemesis did is among the others, unless it left no event.
     nemeses = [
-        f"{total:,} × {name}"
+        f"{total:,} × {fault_name(name)}"
         for fact, total in sorted(totals.items())
         if total and (name := _entry(fact, "named_faults"))
     ]

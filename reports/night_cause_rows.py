@@ -24,6 +24,10 @@ from harness.checkers.finding_order import summary
 from harness.checkers.signature import Cause
 from harness.checkers.traits import PROMISES
 from harness.errors import HarnessError
+from harness.fault_names import (
+    fault_name,
+    shown_step,
+)
 from harness.records.crash_causes import read_cause
 from harness.records.failure_cause import signatures_of
 from harness.records.night_causes import (
@@ -333,8 +337,8 @@ def _faults(run: RunFolder) -> list[str]:
     faults: list[str] = []
     for fault in tomllib.loads(run.read_scenario()).get("faults", ()):
         value = fault.get("value", {})
-        words = [fault["f"], *fault.get("targets", ()), value.get("point", "")]
-        faults += value.get("steps") or [" ".join(words).strip()]
+        words = [fault_name(fault["f"]), *fault.get("targets", ()), value.get("point", "")]
+        faults += [*map(shown_step, value.get("steps", ()))] or [" ".join(words).strip()]
     if more := len(faults[FAULTS_SHOWN:]):
         return [*faults[:FAULTS_SHOWN], f"and {more} more"]
     return faults

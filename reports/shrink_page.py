@@ -22,6 +22,10 @@ from cluster.trace import (
     Started,
     Stopped,
 )
+from harness.fault_names import (
+    fault_name,
+    shown_step,
+)
 from harness.history.operation import NEMESIS, Operation
 from harness.records.failure_cause import findings_of
 from harness.records.shrunk import Shrunk, ShrunkFiles
@@ -125,10 +129,11 @@ def _fault(invoked: Operation, completed: Operation | None) -> RunEvent:
     """
     value = (completed.value if completed else None) or invoked.value
     if isinstance(value, Mapping) and "steps" in value:  # an episode
-        value = f"{' → '.join(value['steps'])} ({'; '.join(value.get('seen', ()))})"
+        steps = map(shown_step, value["steps"])
+        value = f"{' → '.join(steps)} ({'; '.join(value.get('seen', ()))})"
     elif isinstance(value, Mapping):
         value = ", ".join(f"{name} {_words(part)}" for name, part in value.items() if part)
-    text = f"{invoked.f} {_words(value)}".rstrip()
+    text = f"{fault_name(invoked.f)} {_words(value)}".rstrip()
     if completed and completed.error:
         text += f" ({completed.error})"
     return _line(invoked.time_ns, "nemesis", "fault" if is_fault(invoked.f) else "routine", text)

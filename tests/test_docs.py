@@ -15,6 +15,9 @@ from commands.campaign.reference.world_abilities import CAPABILITIES, named_neme
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.systems.faults import check_faults
 from commands.cli.error_handling import COMMANDS
+from harness.fault_names import (
+    fault_name,
+)
 from harness.scenario import REFERENCE, Scenario
 from nemesis.catalogue import CATALOGUE
 from nemesis.episodes.steps import VERBS
@@ -203,7 +206,9 @@ def test_every_nemesis_and_step_is_listed() -> None:
     cells = re.findall(r"(?m)^\| (`.*?) \|", prose(ROOT / "docs/faults.md"))
     listed = {*re.findall(r"`([a-z-]+)", " ".join(cells))}
 
-    assert {*VERBS, *(row.name for row in CATALOGUE if row.name)} - listed == set()
+    stored = {*VERBS, *(row.name for row in CATALOGUE if row.name)}
+
+    assert {*map(fault_name, stored)} - listed == set()
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -221,7 +226,8 @@ def lacking_nemeses(world: str, system: str) -> list[str]:
             return named_nemeses(scenario, {"nodes": node_names(scenario.nodes)})
         return check_faults(scenario)
 
-    return sorted({name for one in CAPABILITIES for name in possible(one)} - {*possible(world)})
+    anywhere = {name for one in CAPABILITIES for name in possible(one)}
+    return sorted(map(fault_name, anywhere - {*possible(world)}))
 
 
 def test_the_table_of_worlds_is_that_of_the_code() -> None:

@@ -22,6 +22,9 @@ from commands.campaign.subjects.known_names import COMPATS, WORLDS, known
 from commands.cli.find_run import StoredPath
 from commands.cli.parameter_types import DURATION, KEY_VALUE, LIST, unknown_name
 from harness.errors import UserMistake
+from harness.fault_names import (
+    stored_nemeses,
+)
 
 if TYPE_CHECKING:
     from commands.campaign.subjects.interface import Subject
@@ -179,7 +182,7 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
     if values["nemesis"] is not None:
         from harness.scenario import PROFILE
 
-        changes["nemesis"] = list(values["nemesis"])
+        changes["nemesis"] = stored_nemeses(values["nemesis"], known().nemeses)
         # The faults are no longer those that a search drew.
         if base.drawn.kind:
             changes["drawn"] = msgspec.structs.replace(base.drawn, kind="")

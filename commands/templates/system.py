@@ -21,8 +21,8 @@ class NewName(System):
 
     port = 7000
     # Take out what your program does not promise to survive. "disk" is an EIO or a full disk, after
-    # which a node may stop but loses no data; "realtime" is a wrong wall clock.
-    faults = ("kill", "power", "pause", "partition", "upgrade", "disk", "realtime")
+    # which a node may stop but loses no data; "wrong-clock" is a wrong wall clock.
+    faults = ("kill", "power", "pause", "partition", "upgrade", "disk", "wrong-clock")
 
     def command(self, node: Node) -> list[Any]:
         """Return the command that runs one node in the foreground."""

@@ -16,8 +16,12 @@ from cluster.node_names import by_service
 from cluster.worlds.message_points import ANYBODY, CLIENTS, STATEMENT, WITHOUT, WORDS_MAX
 from cluster.worlds.world import DiskOperation
 from harness.errors import UserMistake
+from harness.fault_names import (
+    fault_name,
+    shown_step,
+)
 from harness.list_shrinking import shorter_lists
-from nemesis.fault_arguments import check_word
+from nemesis.fault_arguments import check_fault_word, check_word
 from nemesis.partition import GRUDGES
 from nemesis.targets import service_words
 
@@ -133,15 +137,15 @@ def check_steps(value: Mapping[str, Any], nodes: Sequence[str]) -> None:
     `nemesis.catalogue.check_fault` also checks the names of crash points.
     """
     for text in value["steps"]:
-        where = f"{EPISODE}: step {text!r}:"
+        where = f"{EPISODE}: step {shown_step(text)!r}:"
         try:
             name, *words = shlex.split(text) or [""]
         except ValueError:
             raise UserMistake(f"{where} a quotation is not closed") from None
-        check_word(f"{where} the verb", name, VERBS)
+        check_fault_word(f"{where} the verb", name, VERBS)
         kinds = VERBS[name].arguments
         if not len(kinds) - VERBS[name].optional <= len(words) <= len(kinds):
-            raise UserMistake(f"{where} write {' '.join([name, *kinds])}")
+            raise UserMistake(f"{where} write {' '.join([fault_name(name), *kinds])}")
         for kind, word in zip(kinds, words, strict=False):
             _check_argument(where, kind, word, nodes)
             if (kind, word) == ("WHEN", "during") and words[1:4] != ["power", word, "write"]:
@@ -164,7 +168,10 @@ def _check_argument(where: str, kind: str, word: str, nodes: Sequence[str]) -> N
     elif kind in ("NUMBER", "OFFSET", "COUNT"):
         digits = word.removeprefix("-") if kind == "OFFSET" else word
         if not re.fullmatch(r"[0-9]{1,10}", digits) or int(digits) > NUMBER_MAX:
-            raise UserMistake(f"{where} {word!r} is no whole number up to {NUMBER_MAX:,}")
+            least = {"NUMBER": 0, "COUNT": 1, "OFFSET": -NUMBER_MAX}[kind]
+            raise UserMistake(
+                f"{where} {word!r} is no whole number from {least:,} to {NUMBER_MAX:,}"
+            )
     elif kind == "PATTERN":
         try:
             re.compile(word)

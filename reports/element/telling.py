@@ -8,6 +8,9 @@ import msgspec
 
 from cluster.trace import Fault, Started, Stopped
 from cluster.worlds.activity import DATA_BYTES
+from harness.fault_names import (
+    shown_step,
+)
 from harness.history.paired import NEVER
 from harness.history.promised import is_call
 from reports.element.in_activity import last_deeds, search_activity
@@ -212,7 +215,7 @@ def _stall(until_ns: int, context: Context) -> tuple[list[Step], list[PairedFaul
     faults = [one for one in paired_faults(context.trace) if one.begin.at_ns <= until_ns]
     for began_ns, ended_ns, episode in episodes(context.history):
         if episode.get("is_overdue") and ended_ns <= until_ns:
-            name = episode.get("entry") or "; ".join(episode.get("steps", ()))
+            name = episode.get("entry") or "; ".join(map(shown_step, episode.get("steps", ())))
             step = Step(ended_ns, "nemesis", STALL, f"work is overdue after the episode: {name}")
             return [step], [one for one in faults if one.touches(began_ns, ended_ns)][-2:]
     return [], faults[-1:]

@@ -37,7 +37,7 @@ from harness.checkers.entries import EVERY_CAUSE
 from harness.errors import UserMistake, allowed_names
 from harness.records.accept_file import read_accepted
 from harness.records.night_plan import Expected, Explore, NightPlan, Step
-from harness.scenario import Known, Scenario, check_names, load_scenario
+from harness.scenario import Known, Scenario, check_names, load_scenario, with_stored_words
 from harness.toml_reader import NotToml, parse_toml
 from workloads.antithesis import TEST_COMMANDS
 from workloads.on_systems import ON_SYSTEMS
@@ -296,6 +296,7 @@ def _scenario(what: str, world: str, changes: Mapping[str, Any], about: PlanCont
         scenario = msgspec.convert(fields, Scenario)
     except msgspec.ValidationError as error:
         raise UserMistake(f"scenario: {_one_line(str(error))}") from None
+    scenario = with_stored_words(scenario, about.known)
     check_names(scenario, about.known)
     subject_of(scenario.system).check(scenario)
     return scenario

@@ -35,6 +35,10 @@ from harness.checkers.reference.run_keys import KEK
 from harness.checkers.run.availability import CATCH_UP, LAST_WRITE
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.errors import UserMistake
+from harness.fault_names import (
+    fault_name,
+    listed_faults,
+)
 from harness.generator import NOTHING, SECOND_NS, Generatorish, limit, phases, time_limit
 from harness.runner.client import NO_CLIENT
 from harness.runner.test import Workload, triggers_of
@@ -222,7 +226,8 @@ def _made_of(scenario: Scenario, named: list[str], asked: list[str]) -> list[str
     for name in asked:
         if name not in (EPISODES, *MADE_OF):
             raise UserMistake(
-                f"nemesis {name}: episodes cannot be made of it; they can of: {', '.join(MADE_OF)}"
+                f"nemesis {fault_name(name)}: episodes cannot be made of it; "
+                f"they can of: {listed_faults(MADE_OF)}"
             )
     usual = [name for name in MADE_OF if name not in NEED_NOT_SURVIVE]
     if not scenario.simulated:

@@ -35,6 +35,7 @@ from harness.scenario import (
     Scenario,
     workloads_in,
 )
+from nemesis.catalogue import nemeses_in
 from nemesis.episodes.everyday import EVERYDAY
 from nemesis.episodes.program_schedule import MESSAGES, possible_openings
 from nemesis.episodes.schedule import EPISODES
@@ -194,7 +195,7 @@ def _kind_at(
 ) -> tuple[str, int]:
     """Return the kind of run at `place`, and how many seeds of that kind come before it."""
     number = place.number - place.listed
-    may_crash = not given.nemesis and not {"kill", "power"}.isdisjoint(system.faults)
+    may_crash = not given.nemesis and not {"kill", "power"}.isdisjoint(nemeses_in(system.faults))
     may_be_short = given.workload != TEST_COMMANDS and not chosen & {"rate", "time_limit_s"}
     # Starts and elections make a simulated cluster's crash cost almost as much as a whole seed.
     is_cheap = _is_single(given, system) or not (given.simulated or _leaves_backlog(given))
@@ -229,7 +230,7 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
         kinds.FULL_SPEED: not given.nemesis and given.workload != TEST_COMMANDS,
         TIMED: not given.nemesis,
         MESSAGES: "message-crashes" in abilities(given.nodes, world=given.world)
-        and not {"kill", "power"}.isdisjoint(system.faults),
+        and not {"kill", "power"}.isdisjoint(nemeses_in(system.faults)),
     }
     shares = {
         name: (size.single_share if _is_single(given, system) else size.cluster_share)

@@ -25,10 +25,14 @@ from commands.campaign.systems.everyday_list import is_application, list_for
 from commands.campaign.systems.services import at_services, further_scopes, last_episodes
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
 from harness.errors import UserMistake
+from harness.fault_names import (
+    fault_name,
+    listed_faults,
+)
 from harness.generator import SECOND_NS, Generatorish
 from harness.runner.client import Nemesis
 from harness.scenario import ALL_NEMESES, EVERYDAY_RULES, NO_NEMESIS, Drawn, Scenario, workloads_in
-from nemesis.catalogue import NEMESES, REFERENCE_ONLY, strikes_of
+from nemesis.catalogue import NEMESES, REFERENCE_ONLY, nemeses_in, strikes_of
 from nemesis.episodes.everyday import EVERYDAY, Entry, everyday_episodes
 from nemesis.episodes.program_schedule import (
     MESSAGES,
@@ -39,7 +43,7 @@ from nemesis.episodes.program_schedule import (
 )
 from nemesis.episodes.schedule import EPISODES, Scope
 from nemesis.episodes.steps import VERBS
-from nemesis.fault_arguments import check_word
+from nemesis.fault_arguments import check_fault_word, check_word
 from nemesis.old_options import with_old_options
 from nemesis.package import Package
 from nemesis.upgrade import UpgradeNemesis
@@ -84,7 +88,11 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
     if scenario.faults:
         exact = exact_package(scenario, (*nodes, *further))
         return SystemFaults(names, with_ending([exact], ending), {})
-    own = {"nodes": nodes, "versions": tuple(system.versions), "kinds": (*system.faults, *names)}
+    own = {
+        "nodes": nodes,
+        "versions": tuple(system.versions),
+        "kinds": (*nemeses_in(system.faults), *names),
+    }
     options = {"disk_paths": ("",), "disk_reboots": not scenario.nemesis, **scenario.options, **own}
     if EPISODES in names:
         options["scope"], names = episode_scope(scenario, system), [EPISODES]
@@ -144,8 +152,8 @@ def awaits_work(scenario: Scenario) -> bool:
 def _of_episodes(scenario: Scenario, system: System) -> tuple[str, ...]:
     """Return the faults that episodes are made of unless the scenario names some."""
     if isinstance(system, Shipped | DescribedService) and scenario.kind:
-        return (*system.faults, *system.faults_in_searches)
-    return (*system.faults,)
+        return (*nemeses_in(system.faults), *system.faults_in_searches)
+    return (*nemeses_in(system.faults),)
 
 
 def faults_left_out(
@@ -236,8 +244,9 @@ def check_faults(
     about = {"nodes": node_names(scenario.nodes), "scope": Scope(nodes=(), verbs=())}
     possible = possible_nemeses(able, about, without=REFERENCE_ONLY)
     if not scenario.nemesis:
+        usual = nemeses_in(usual)
         for name in usual:
-            check_word("faults of the system:", name, NEMESES)
+            check_fault_word("faults of the system:", name, NEMESES)
         mixed = {"upgrade"} if FIRST_VERSIONS in scenario.options else set()
         return [name for name in usual if name in possible and name not in mixed]
     named = [name for name in expand_groups(scenario.nemesis, possible) if name != NO_NEMESIS]
@@ -254,12 +263,13 @@ def check_faults(
             if VERSIONS in lacking:
                 reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
             raise UnsupportedByWorld(
-                f"nemesis {name}: {reason}; {scenario.system} with {scenario.nodes} "
-                f"{'node' if scenario.nodes == 1 else 'nodes'} can have: {', '.join(possible)}"
+                f"nemesis {fault_name(name)}: {reason}; {scenario.system} with {scenario.nodes} "
+                f"{'node' if scenario.nodes == 1 else 'nodes'} can have: {listed_faults(possible)}"
             )
     for name in named if EPISODES in scenario.nemesis else ():
         if name in scenario.nemesis and name not in (EPISODES, *_VERBS):
             raise UserMistake(
-                f"nemesis {name}: episodes cannot be made of it; they can of: {', '.join(_VERBS)}"
+                f"nemesis {fault_name(name)}: episodes cannot be made of it; "
+                f"they can of: {listed_faults(_VERBS)}"
             )
     return named

@@ -38,6 +38,9 @@ from harness.checkers.run.unused_disks import UnusedDisks
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.checkers.run.wrong_answers import WrongAnswers
 from harness.errors import UserMistake
+from harness.fault_names import (
+    fault_name,
+)
 from harness.generator import NOTHING, SECOND_NS, Generator, sleep
 from harness.history.joint import JOINABLE
 from harness.history.stores import StoreThreads
@@ -189,7 +192,8 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
     containers = containers_of(system) if scenario.world == "docker" else {}
     if containers and without_volumes(containers) == [*containers]:
         # Power losses would be kills, and would make every run unknown.
-        system.faults = [name for name in system.faults if name != "power"] or system.faults
+        others = [name for name in system.faults if fault_name(name) != "power"]
+        system.faults = others or system.faults
     set_versions(system, scenario)
     return system
 

@@ -27,10 +27,10 @@ from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.checkers.traits import traits_of
 from harness.errors import UserMistake
 from harness.scenario import EVERYDAY_RULES, WORKLOAD_RULES, FaultEntry, Scenario
-from nemesis.catalogue import NEMESES
+from nemesis.catalogue import NEMESES, nemeses_in
 from nemesis.episodes.program_schedule import last_episode, program_episodes
 from nemesis.episodes.schedule import EPISODES, Scope
-from nemesis.fault_arguments import check_word
+from nemesis.fault_arguments import check_fault_word
 from nemesis.package import Package
 from nemesis.services import one_of, shared
 from nemesis.targets import service_word
@@ -56,8 +56,8 @@ def check_services(system: System, scenario: Scenario) -> None:
         )
     for name, kind in services_of(system).items():
         where = f"{scenario.system}: the service {name}"
-        for nemesis in kind.faults or ():
-            check_word(f"{where}: faults:", nemesis, NEMESES)
+        for nemesis in nemeses_in(kind.faults or ()):
+            check_fault_word(f"{where}: faults:", nemesis, NEMESES)
     for fault in scenario.faults:
         for what, service, role in _aims(fault):
             if service not in services_of(system):
@@ -132,7 +132,7 @@ def last_episodes(system: System, own: Scope, verbs: Mapping[str, str]) -> Any:
 def _may_hit(nemesis: str, kind: type[Service]) -> bool:
     if nemesis in _OWN_NEMESES or (nemesis == "clients" and not has_client(kind)):
         return False
-    return kind.faults is None or nemesis in kind.faults
+    return kind.faults is None or nemesis in nemeses_in(kind.faults)
 
 
 def further_scopes(system: System, own: Scope, verbs: Mapping[str, str]) -> Iterator[Scope]:

@@ -15,6 +15,9 @@ from harness.checkers.run.crash_facts import in_vain, kinds_without_effect, stru
 from harness.checkers.run.episode_facts import OVERDUE
 from harness.checkers.run.exit_codes import never_ended
 from harness.checkers.run.fault_effects import WRITES_TORN
+from harness.fault_names import (
+    listed_faults,
+)
 from harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
 from nemesis.episodes.schedule import EPISODES
 from workloads.on_systems import ON_SYSTEMS
@@ -96,7 +99,8 @@ def left_out(
         if faults.get("disk-slow"):
             not_drawn = ["disk (I/O errors)" if name == "disk" else name for name in not_drawn]
         never.append(
-            f"faults not drawn: {', '.join(not_drawn)} (add them to {where}, or give --nemesis all)"
+            f"faults not drawn: {listed_faults(not_drawn)} "
+            f"(add them to {where}, or give --nemesis all)"
         )
     if is_blind:
         never.append("no node crashed at a message: install iptables, or use --world sim")

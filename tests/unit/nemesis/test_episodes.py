@@ -12,6 +12,7 @@ from cluster.trace import Fault
 from cluster.worlds.tape import Stream
 from commands.campaign.reference.simulation import simulate
 from harness.errors import UserMistake
+from harness.fault_names import shown_step
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import At, FaultEntry, Scenario
 from nemesis.episodes.crash_points import LOAD, LOG, START, LearnedSteps, line_kind
@@ -75,7 +76,7 @@ def seen(done: dict[str, Any]) -> list[str]:
         ("kill", "write kill ROLE"),
         ("kill n4", "the role or node 'n4' is unknown"),
         ("cut leader circle", "the word 'circle' is unknown"),
-        ("await-writes -1", "'-1' is no whole number"),
+        ("await-writes -1", "'-1' is no whole number from 0 to"),
         ("await-log all '('", "is no regular expression"),
         ("arm-disk all kill during write '*' 1", "write power during write"),
         ("await-log all 'open", "a quotation is not closed"),
@@ -87,7 +88,7 @@ def test_a_wrong_step_is_refused_before_the_run(step: str, message: str) -> None
         check_steps({"steps": ["kill all", step]}, NODES)
 
     assert message in str(refusal.value)
-    assert repr(step) in str(refusal.value)
+    assert repr(shown_step(step)) in str(refusal.value)
 
 
 @pytest.mark.parametrize("nodes", [NODES[:1], NODES[:2], NODES])

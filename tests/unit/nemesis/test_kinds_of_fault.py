@@ -179,7 +179,8 @@ def test_a_search_says_how_to_get_the_faults_and_workloads_that_it_lacked() -> N
         "no node had a clean stop, a crash in a recovery or a crash at a message: search longer"
     )
     assert not_drawn == (
-        "faults not drawn: clients, disk, realtime (add them to the attribute faults, or give "
+        "faults not drawn: cut-clients, disk, wrong-clock "
+        "(add them to the attribute faults, or give "
         "--nemesis all)"
     )
     assert "append (txn)" in workloads

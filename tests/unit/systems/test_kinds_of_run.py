@@ -165,7 +165,7 @@ def test_episodes_refuse_a_nemesis_that_they_cannot_be_made_of() -> None:
     """It would be dropped in silence."""
     [scenario] = seeds("etcd", 1, nemesis=["episodes", "clients"])
 
-    with pytest.raises(UserMistake, match="nemesis clients: episodes cannot be made of it"):
+    with pytest.raises(UserMistake, match="nemesis cut-clients: episodes cannot be made of it"):
         check_faults(scenario)
 
 

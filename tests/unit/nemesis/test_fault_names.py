@@ -1,0 +1,55 @@
+"""A fault has one name for users, and runs store the words that they always had."""
+
+import pytest
+
+from commands.campaign.subjects.known_names import known
+from commands.campaign.systems.faults import check_faults
+from harness.fault_names import STORED, shown_step, stored_nemeses, stored_step, stored_word
+from harness.scenario import Scenario, ScenarioError, load_scenario
+from nemesis.catalogue import NEMESES, OPERATIONS
+from nemesis.episodes.steps import VERBS
+
+EXACT = """workload = "set"
+[[faults]]
+f = "{f}"
+when = {{ kind = "event", event = "fault", action = "{verb}" }}
+[[faults]]
+f = "episode"
+value = {{ steps = ["{verb} leader", "await-log all partition"] }}
+when = {{ kind = "after", f = "{f}" }}
+"""
+
+
+def test_no_stored_word_changes_when_it_is_read_again():
+    """Otherwise a stored run would replay with another fault."""
+    for place, words in (("nemesis", NEMESES), ("operation", OPERATIONS), ("step", VERBS)):
+        assert [stored_word(word, place) for word in words] == [*words]
+        assert {getattr(one, place) for one in STORED.values()} <= {*words, ""}
+    assert [stored_step(shown_step(verb)) for verb in VERBS] == [*VERBS]
+
+
+def test_names_and_old_words_give_the_same_scenario():
+    """That holds for exact faults, steps and the moments that wait for a fault."""
+    named = load_scenario(EXACT.format(f="power", verb="partition"), known())
+
+    assert named == load_scenario(EXACT.format(f="power-loss", verb="cut"), known())
+    assert named.faults[0].f == "power-loss"
+    assert named.faults[1].value["steps"] == ["cut leader", "await-log all partition"]
+
+
+def test_a_system_lists_its_faults_by_their_names():
+    """Old words work beside them."""
+    scenario = Scenario(workload="set", system="etcd")
+
+    assert check_faults(scenario, usual=["bad-link", "clock"]) == ["packet", "clock"]
+
+
+def test_a_nemesis_of_a_user_keeps_its_name():
+    """It may be called like one of our operations."""
+    assert stored_nemeses(["skew", "bad-link"], {"skew"}) == ["skew", "packet"]
+
+
+def test_a_mistake_offers_only_the_names():
+    """Nobody learns an old word from it."""
+    with pytest.raises(ScenarioError, match=r"did you mean 'wrong-clock'(?!.*realtime)"):
+        load_scenario('workload = "set"\nnemesis = ["wrongclock"]', known())
