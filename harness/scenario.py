@@ -35,6 +35,7 @@ from harness.history.operation import Kind
 from harness.toml_reader import NotToml, parse_toml
 from harness.toml_writer import dumps
 from harness.triggers import EVENTS, Trigger, chain_of, conditions_of
+from harness.typed_values import WrongValue, converted
 
 REFERENCE = "reprise"
 """The value of `system` for the reference cluster. Any other is a name or a
@@ -243,28 +244,8 @@ class Known(msgspec.Struct, frozen=True, kw_only=True):
     faults: AbstractSet[str]
 
 
-_FIELDS_AT = (
-    (re.compile(r"\$\Z"), Scenario),
-    (re.compile(r"\$\.drawn\Z"), Drawn),
-    (re.compile(r"\$\.faults\[\d+\]\Z"), FaultEntry),
-    (re.compile(r"\$\.faults\[\d+\]\.when(\.after)+\Z"), Trigger),
-)
-"""Which struct is at a path, and thus which keys are allowed there."""
-
-_KINDS: dict[object, type[At | After | OnEvent | InOrder]] = {
-    "at": At,
-    "after": After,
-    "event": OnEvent,
-    "order": InOrder,
-}
-
 _ALWAYS_DUMPED = ("name", "nemesis", "bug", "compat", "options", "stimuli", "faults")
 """`dump_scenario` of every release writes these keys, also where they are empty."""
-
-_AT = re.compile(r"(.*) - at `(\$[\w.\[\]]*)`", re.DOTALL)
-_UNKNOWN_FIELD = re.compile(r"Object contains unknown field `(.*)`\Z", re.DOTALL)
-_MISSING_FIELD = re.compile(r"Object missing required field `(.+)`\Z")
-_EXPECTED = re.compile(r"Expected (.+?)(?:, got .+)?\Z")
 
 
 def load_scenario(text: str, known: Known) -> Scenario:
@@ -283,7 +264,19 @@ def load_scenario(text: str, known: Known) -> Scenario:
     for number, fault in enumerate(scenario.faults):
         _refuse_dates(f"faults[{number}].value", fault.value)
     check_names(scenario, known)
+    if not _is_dumped(raw):  # a stored run must open, whatever its release has let pass
+        refuse_empty_episodes(scenario)
     return scenario
+
+
+def refuse_empty_episodes(scenario: Scenario) -> None:
+    """Raise ScenarioError for an episode without steps, with which a run would test nothing."""
+    for number, fault in enumerate(scenario.faults):
+        if fault.value.get("steps") == []:
+            raise ScenarioError(
+                f"faults[{number}].value.steps: the episode has no steps; "
+                'add one such as "kill leader", or remove this fault'
+            )
 
 
 def with_stored_words(scenario: Scenario, known: Known) -> Scenario:
@@ -326,9 +319,9 @@ def check_values(scenario: Scenario) -> None:
 
 def _converted(raw: dict[str, Any]) -> Scenario:
     try:
-        return msgspec.convert(raw, Scenario)
-    except msgspec.ValidationError as error:
-        raise ScenarioError(_one_line(str(error), raw)) from None
+        return converted(raw, Scenario)
+    except WrongValue as error:
+        raise ScenarioError(str(error)) from None
 
 
 def dump_scenario(scenario: Scenario) -> str:
@@ -438,77 +431,3 @@ def _refuse_dates(key: str, value: object) -> None:
             f"{key}: {value} is a {type(value).__name__}; "
             "allowed: text, number, true, false, lists and tables of these"
         )
-
-
-def _one_line(message: str, raw: Mapping[str, Any]) -> str:
-    """Translate a message of msgspec."""
-    at = _AT.fullmatch(message)
-    problem, path = at.groups() if at else (message, "$")
-    if path == "$.stimuli[...]":
-        path = f"$.stimuli.{_first_wrong_stimulus(raw)}"
-    where = path.removeprefix("$").removeprefix(".")
-    if match := _UNKNOWN_FIELD.match(problem):
-        name = match[1] if match[1].isprintable() and match[1] else repr(match[1])
-        key = f"{where}.{name}" if where else name
-        return f"{key}: there is no such key; {allowed_names(match[1], _fields_at(path, raw))}"
-    if match := _MISSING_FIELD.match(problem):
-        key = f"{where}.{match[1]}" if where else match[1]
-        kinds = f" (one of {', '.join(map(str, _KINDS))})" if match[1] == "kind" else ""
-        return f"{key}: this key is missing and needed{kinds}"
-    present = _value_at(path, raw)
-    if path.endswith(".kind"):
-        return f"{where}: {present!r} is unknown; {allowed_names(present, map(str, _KINDS))}"
-    if path.endswith((".when.type", ".after.type")):
-        return (
-            f"{where}: {present!r} is unknown; "
-            f"{allowed_names(present, ('fail', 'info', 'invoke', 'ok'))}"
-        )
-    if match := _EXPECTED.match(problem):
-        wanted = match[1].replace("`", "").removesuffix(" | null")
-        return f"{where}: {present!r} is not allowed; allowed: {_in_words(wanted)}"
-    return f"{where}: {problem}"
-
-
-_WORDS = {
-    "int": "a whole number",
-    "float": "a number",
-    "str": "text",
-    "bool": "true or false",
-    "array": "a list",
-    "object": "a table",
-}
-_BOUND_WORDS = {">=": "from", ">": "above", "<=": "up to", "<": "below"}
-
-
-def _in_words(wanted: str) -> str:
-    """Return ``int >= 1`` as ``a whole number from 1``."""
-    kind, _, bound = wanted.partition(" ")
-    relation, _, limit = bound.partition(" ")
-    words = _WORDS.get(kind, kind)
-    return f"{words} {_BOUND_WORDS[relation]} {limit}" if bound else words
-
-
-def _first_wrong_stimulus(raw: Mapping[str, Any]) -> str:
-    """Return the key that msgspec's message leaves out: the first whose value is not a whole number
-    from 0.
-    """
-    stimuli: dict[str, Any] = raw["stimuli"]
-    return next(name for name, value in stimuli.items() if type(value) is not int or value < 0)
-
-
-def _fields_at(path: str, raw: Mapping[str, Any]) -> tuple[str, ...]:
-    for pattern, struct in _FIELDS_AT:
-        if pattern.match(path):
-            return struct.__struct_fields__
-    entry = _value_at(path, raw)
-    kind = entry.get("kind") if isinstance(entry, dict) else None
-    return ("kind", *_KINDS[kind].__struct_fields__)
-
-
-def _value_at(path: str, raw: Any) -> Any:
-    """Return the value at a path such as ``$.faults[0].when``."""
-    if path.startswith("$.stimuli."):
-        return raw["stimuli"][path.removeprefix("$.stimuli.")]
-    for name, number in re.findall(r"\.([^.\[]+)|\[(\d+)\]", path):
-        raw = raw[name] if name else raw[int(number)]
-    return raw

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from harness.errors import UserMistake
 from harness.text_files import read_bytes
+from harness.toml_syntax import explain_syntax
 
 BYTES_MAX: Final = 4 << 20
 """Maximum size of a file, in UTF-8."""
@@ -24,7 +25,7 @@ _TOO_DEEP: Final = f"lists and tables are nested more than {DEPTH_MAX} deep"
 _TOO_LONG: Final = f"a number has more than {_DIGITS_MAX} digits"
 
 # Before Python 3.11.5, a possessive group without `|(?!)` keeps what its failed round has read.
-_TEXT_OR_COMMENT: Final = re.compile(
+TEXT_OR_COMMENT: Final = re.compile(
     r'"""(?:[^"\\]++|\\.|"(?!"")|(?!))*+"{0,5}'
     r"|'''(?:[^']++|'(?!'')|(?!))*+'{0,5}"
     r'|"(?:[^"\\\n]++|\\.|(?!))*+"?'
@@ -65,7 +66,7 @@ def read_toml_text(path: Path) -> str:
     def readable(part: re.Match[str]) -> str:
         return _NO_UTF8.sub("\ufffd", part[0]) if part[0].startswith("#") else part[0]
 
-    text = _TEXT_OR_COMMENT.sub(readable, text)
+    text = TEXT_OR_COMMENT.sub(readable, text)
     if wrong := _NO_UTF8.search(text):
         line = 1 + text.count("\n", 0, wrong.start())
         raise UserMistake(f"{path}: line {line} is not valid UTF-8; save the file as UTF-8")
@@ -74,12 +75,12 @@ def read_toml_text(path: Path) -> str:
 
 def parse_toml(text: str) -> dict[str, Any]:
     """Return the tables in `text`. Raise NotToml."""
-    if _LONG_KEY.search(_TEXT_OR_COMMENT.sub("_", text)):
+    if _LONG_KEY.search(TEXT_OR_COMMENT.sub("_", text)):
         raise NotToml(_TOO_DEEP)
     try:
         tables = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise NotToml(str(error)) from None
+        raise NotToml(explain_syntax(str(error), text)) from None
     except RecursionError:
         raise NotToml(_TOO_DEEP) from None
     except ValueError:  # Python's own bound on the digits of an integer

@@ -20,6 +20,7 @@ from harness.fault_names import (
     fault_name,
 )
 from harness.scenario import SECONDS_MAX, THERE, FaultEntry
+from harness.typed_values import WrongValue, converted
 from nemesis.targets import DOWN, TARGETS, service_words
 
 _OFFSET_MAX_NS = 10 * 365 * 86_400 * 1_000_000_000
@@ -106,8 +107,8 @@ def check_arguments(kind: FaultKind, fault: FaultEntry, nodes: Sequence[str], gr
     for name in given:
         check_word(f"{f}: argument", name, shape.__struct_fields__)
     try:
-        msgspec.convert(given, shape)
-    except msgspec.ValidationError as error:
+        converted(given, shape, "value")
+    except WrongValue as error:
         raise UserMistake(f"{f}: {error}") from None
     if sorted(given.get("order", nodes)) not in map(sorted, [nodes, *by_service(nodes).values()]):
         raise UserMistake(f"{f}: order must hold every node once: {', '.join(nodes)}")

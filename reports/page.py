@@ -24,6 +24,7 @@ from harness.checkers.finding_order import summary
 from harness.history.journal import without_collector
 from harness.history.operation import Operation
 from harness.history.shown import printable
+from harness.manual import with_installed_pages
 from harness.records.cause_groups import signature_of
 from harness.records.explanation import Explanation
 from harness.run_result import CheckerResult, RunResult
@@ -183,7 +184,7 @@ def render(data: ReportData) -> str:
 def render_template(template: str, /, **values: Any) -> str:
     """Return the page that a template in ``assets`` makes of `values`."""
     page = environment().get_template(template).render(values)
-    return printable(page.replace("\r\n", "\n"))
+    return printable(with_installed_pages(page).replace("\r\n", "\n"))
 
 
 @cache

@@ -28,6 +28,7 @@ from harness.generator import (
 )
 from harness.history.operation import Operation
 from harness.scenario import InOrder
+from harness.typed_values import converted
 
 EXACT = "exact_operations"
 """The option that replaces a workload's load and final reads with listed operations."""
@@ -79,10 +80,7 @@ def exact_load(raw: Sequence[Any], concurrency: int, *, last: bool) -> Generator
 
     Raises UserMistake if a step is invalid or its client does not exist.
     """
-    try:
-        steps = msgspec.convert(msgspec.to_builtins(raw), tuple[ExactStep, ...])
-    except msgspec.ValidationError as error:
-        raise UserMistake(f"options.exact_operations: {error}") from None
+    steps = converted(msgspec.to_builtins(raw), tuple[ExactStep, ...], "options.exact_operations")
     for step in steps:
         if step.client >= concurrency:
             raise UserMistake(

@@ -10,6 +10,7 @@ import msgspec
 
 from harness.history.joint import plain_name, workload_of
 from harness.scenario import ScenarioError, workloads_in
+from harness.typed_values import WrongValue, converted
 
 _Word = Annotated[int, msgspec.Meta(ge=0, lt=1 << 32)]
 _Transfer = TypedDict("_Transfer", {"from": str, "to": str, "amount": int})
@@ -65,9 +66,8 @@ def check_listed_values(workload: str, options: Mapping[str, Any]) -> None:
         for number, step in enumerate(msgspec.to_builtins(options.get(option, ()))):
             types = _TYPES.get(workload_of(step["f"]) or workload, {})
             try:
-                msgspec.convert(step.get("value"), types.get(plain_name(step["f"]), Any))
-            except msgspec.ValidationError as error:
-                reason = str(error).replace("`", "").replace("$", "value")
+                converted(step.get("value"), types.get(plain_name(step["f"]), Any), "value")
+            except WrongValue as reason:
                 raise ScenarioError(
                     f"options.{option}[{number}].value: {step.get('value')!r} is not allowed for "
                     f"{step['f']}; {reason}"

@@ -16,11 +16,11 @@ from __future__ import annotations
 
 import asyncio
 import tomllib
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from operator import attrgetter
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import msgspec
 
@@ -39,7 +39,7 @@ _MAELSTROM = "maelstrom"
 _FURTHER_PLACEHOLDERS = ("value_bytes", "slow", "rejoined", "member")
 
 _Value = str | int | float | bool
-_Table = TypeVar("_Table")
+_Convert = Callable[[Any, Any], Any]
 
 
 class ServiceDescription(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -181,21 +181,25 @@ class _Described(DescribedService, System):
             members[0].run(self._filled(command, node, member=members[0].address))
 
 
-def described(text: str, path: Path, *, only_client: bool = False) -> type[System]:
+def described(
+    text: str, path: Path, *, only_client: bool = False, convert: _Convert = msgspec.convert
+) -> type[System]:
     """Return the class for the description in `text`, which stands in the file `path`.
 
-    Raises ValueError for a mistake in it. See `Protocol` for `only_client`.
+    Raises ValueError for a mistake in it. See `Protocol` for `only_client`. `convert` turns a table
+    into a struct, and so words the mistakes of types.
     """
     tables = tomllib.loads(text)
     if isinstance(keys := tables.get("system"), dict):
         check_values({key: keys[key] for key in keys if key in Description.__struct_fields__})
-    file = _converted(tables, _File)
+    file: _File = convert(tables, _File)
     found, here = file.system, path.absolute().parent
     if bool(found.client) == bool(found.protocol):
         raise ValueError("[system] needs a protocol or a client, and not both")
     use = {"is_shared": bool(file.services), "only_client": only_client}
     services = {
-        name: _service(name, keys, found, here, use) for name, keys in file.services.items()
+        name: _service(name, keys, found, here, use, convert=convert)
+        for name, keys in file.services.items()
     }
     fields = fields_of(found, here, _protocol_in_toml(found, use))
     fields |= system_defaults(fields["stated_protocol"], services.values(), services.values())
@@ -239,37 +243,36 @@ def described(text: str, path: Path, *, only_client: bool = False) -> type[Syste
 
 
 def _service(
-    name: str, keys: Any, system: Description, here: Path, use: Mapping[str, bool]
+    name: str,
+    keys: Any,
+    system: Description,
+    here: Path,
+    use: Mapping[str, bool],
+    *,
+    convert: _Convert,
 ) -> type[Service]:
     """Return the class for the table ``[services.NAME]``. Raises ValueError."""
     check_service_name(name, system.options)
     if isinstance(keys, str):
         return dependency(keys)
     try:
-        found = _service_description(keys)
+        found = _service_description(keys, convert)
         fields = fields_of(found, here, _protocol_in_toml(found, use))
     except ValueError as error:
         raise ValueError(f"[services.{name}]: {error}") from None
     return type("DescribedService", (DescribedService,), fields)
 
 
-def _service_description(keys: Any) -> ServiceDescription:
+def _service_description(keys: Any, convert: _Convert) -> ServiceDescription:
     known = ServiceDescription.__struct_fields__
     if isinstance(keys, dict):
         if unknown := [key for key in keys if key not in known]:
             raise ValueError(f"it has no key {unknown[0]!r}; allowed: {', '.join(known)}")
         check_values(keys)
-    found = _converted(keys, ServiceDescription)
+    found: ServiceDescription = convert(keys, ServiceDescription)
     if found.client and found.protocol:
         raise ValueError("it may have a protocol or a client, but not both")
     return found
-
-
-def _converted(table: Any, kind: type[_Table]) -> _Table:
-    try:
-        return msgspec.convert(table, kind)
-    except msgspec.ValidationError as error:
-        raise ValueError(str(error).replace("`", "").replace("$.", "")) from None
 
 
 def _commands(found: ServiceDescription) -> list[list[str]]:

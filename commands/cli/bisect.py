@@ -11,6 +11,7 @@ import click
 
 from commands.cli.exit_codes import Exit
 from commands.cli.find_run import StoredPath, cause_option
+from commands.cli.help_page import Command
 from commands.cli.options import host_options, jobs_option, output_options, reach_from, store_option
 from commands.cli.parameter_types import DURATION
 
@@ -31,7 +32,12 @@ _HEADLINES: Final = {
 }
 
 
-@click.command(name="bisect")
+@click.command(
+    name="bisect",
+    cls=Command,
+    example='bisect store/latest --good v1.4 --build "make -j4"',
+    common="--good --bad --build --budget",
+)
 @click.argument("run", type=StoredPath(path_type=Path))
 @click.option("--good", metavar="REV", required=True, help="A commit without the bug.")
 @click.option("--bad", metavar="REV", default="HEAD", help="A commit with it (default: HEAD).")

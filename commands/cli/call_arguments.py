@@ -13,7 +13,8 @@ from typing import Any
 
 from commands.campaign.subjects.known_names import WORLDS, known
 from harness.errors import UserMistake
-from harness.scenario import Scenario, dump_scenario, load_scenario
+from harness.scenario import Scenario, ScenarioError, dump_scenario, load_scenario
+from harness.toml_places import located
 
 _PARAMETERS = {"budget": "budget_s", "options": "option"}
 
@@ -107,7 +108,7 @@ def _scenario_keys(
     from commands.campaign.project.extensions import files_in, register
     from commands.campaign.project.systems import absolute_paths
     from commands.campaign.systems.execution import found_system
-    from harness.toml_reader import parse_toml, read_toml_text
+    from harness.toml_reader import NotToml, parse_toml, read_toml_text
 
     if not isinstance(scenario, str | Path):
         raise UserMistake(f"scenario: give a path or TOML text, not {type(scenario).__name__}")
@@ -115,9 +116,12 @@ def _scenario_keys(
         text, file = scenario.removeprefix("\ufeff"), folder / "text"
     else:
         text, file = read_toml_text(Path(scenario)), Path(scenario)
-    keys, folder = parse_toml(text), file.parent
-    register(*files_in(keys), folder)
-    written = stored_in_place(load_scenario(text, known()), file)
+    try:
+        keys, folder = parse_toml(text), file.parent
+        register(*files_in(keys), folder)
+        written = stored_in_place(load_scenario(text, known()), file)
+    except (NotToml, ScenarioError) as error:
+        raise type(error)(located(str(error), file, text)) from None
     keys["zeros"] = written.zeros
     options = {**absolute_paths(written.options, folder), **settings.get("options", {})}
     return {**keys, **settings, "options": options, "system": found_system(written.system, folder)}

@@ -20,6 +20,7 @@ import msgspec
 
 from cluster.command_name import CALLED
 from commands.cli.exit_codes import Exit, exit_for
+from commands.cli.help_page import Command
 from commands.cli.parameter_types import DURATION, LIST_OR_NOTHING
 from harness.checkers.checker import merge_valid
 from harness.errors import RunFailed, UserMistake
@@ -33,7 +34,12 @@ PIPED_BYTES_MAX: Final = 1 << 32
 """Maximum size of a history from standard input or a pipe, which is copied to a file."""
 
 
-@click.command(name="check")
+@click.command(
+    name="check",
+    cls=Command,
+    example="check history.edn --model list-append",
+    common="--model --consistency-models --independent --format --json",
+)
 @click.argument(
     "files", nargs=-1, required=True, metavar="FILE...", type=click.Path(path_type=Path)
 )

@@ -11,6 +11,7 @@ from typing import Any, BinaryIO, Final, cast
 
 import click
 
+from commands.cli.help_page import Command
 from commands.cli.parameter_types import unknown_name
 from harness.errors import UserMistake
 from harness.history.joint import OF_CONVENTION, part_of, require_workload, workloads_among
@@ -21,7 +22,11 @@ VIEWER: Final = "porcupine"
 """The format that is not a history: the data of Porcupine's viewer."""
 
 
-@click.command(name="convert")
+@click.command(
+    name="convert",
+    cls=Command,
+    example="convert store/latest/history.jsonl --to edn --out history.edn",
+)
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option(
     "--to",

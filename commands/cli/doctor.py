@@ -15,6 +15,7 @@ from commands.campaign.doctor.examination import (
     examine_machine,
 )
 from commands.cli.exit_codes import Exit
+from commands.cli.help_page import Command
 
 Rows = dict[str, dict[str, str]]
 
@@ -33,7 +34,7 @@ def examine() -> Rows:
     }
 
 
-@click.command(name="doctor")
+@click.command(name="doctor", cls=Command, example="doctor")
 @click.option("--tests", is_flag=True, help="Also show what only Reprise's own tests need.")
 @click.option("--json", is_flag=True, help="Print all findings as one line of JSON.")
 def command(tests: bool, json: bool) -> int:

@@ -18,11 +18,13 @@ from typing import Any, Final
 
 import click
 
-from commands.cli.exit_codes import Exit
+from commands.cli.exit_codes import MEANINGS, Exit
+from commands.cli.help_page import Group
 from commands.cli.parameter_types import unknown_name
 from commands.cli.terminal import guarded_streams
-from harness.errors import RunFailed, UserMistake
+from harness.errors import NothingSmaller, RunFailed, UserMistake
 from harness.history.shown import short_lines
+from harness.manual import IN_CHECKOUT, with_installed_pages
 from harness.version import VERSION
 
 COMMANDS: Final[dict[str, str]] = {
@@ -51,6 +53,12 @@ COMMANDS: Final[dict[str, str]] = {
 }
 """Command -> summary. The module `commands.cli.<name>` defines it as `command`."""
 
+_MAIN: Final = ("doctor", "new", "run", "search", "replay", "shrink")
+"""The commands that everybody needs, in the order of their first use."""
+
+_OF_A_CHECKOUT: Final = frozenset({"fetch", "test"})
+"""An installed package does not list these: it has no tests, and pip installs its libraries."""
+
 _OF_REFERENCE_CLUSTER: Final = frozenset({"bugs", "image", "inspect", "keys", "repair"})
 """The commands whose modules are in `commands.cli.reference` instead."""
 
@@ -58,34 +66,45 @@ _DISK_FULL: Final = frozenset({errno.EDQUOT, errno.ENOSPC})
 _NOT_PERMITTED: Final = frozenset({errno.EACCES, errno.EROFS})
 
 
-class _Commands(click.Group):
+class _Commands(Group):
     """The group of all commands; a command's module is imported on demand."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return list(COMMANDS)
+        return [name for name in COMMANDS if IN_CHECKOUT or name not in _OF_A_CHECKOUT]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command:
         if cmd_name not in COMMANDS:
-            raise unknown_name("command", cmd_name, COMMANDS)
+            raise unknown_name("command", cmd_name, self.list_commands(ctx))
         package = "commands.cli.reference" if cmd_name in _OF_REFERENCE_CLUSTER else "commands.cli"
         command: click.Command = importlib.import_module(f"{package}.{cmd_name}").command
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        with formatter.section("Commands"):
-            formatter.write_dl(list(COMMANDS.items()))
+        grouped = {*_MAIN, *_OF_REFERENCE_CLUSTER}
+        groups = {
+            "Main commands": list(_MAIN),
+            "Other commands": [name for name in self.list_commands(ctx) if name not in grouped],
+            "Commands of the reference cluster": sorted(_OF_REFERENCE_CLUSTER),
+        }
+        for title, names in groups.items():
+            with formatter.section(title):
+                formatter.write_dl([(name, COMMANDS[name]) for name in names])
+
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        with formatter.section("Exit codes"):
+            formatter.write_dl([(str(code.value), words) for code, words in MEANINGS.items()])
+        formatter.write("\nFor the manual, see docs/README.md\n")
 
 
 @click.group(
     cls=_Commands,
+    example="search --system ./compose.yaml --budget 10m",
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
-    epilog="Exit codes: 0 valid, 1 invalid, 2 unknown, 254 wrong arguments, 255 internal error, "
-    "130 interrupted.",
 )
 @click.version_option(VERSION, prog_name="reprise", message="%(prog)s %(version)s")
 def _reprise() -> None:
-    """Inject faults into a distributed database, and check from the history whether it keeps its
-    guarantees.
+    """Inject faults into a database or an application, and check from the history whether it keeps
+    its guarantees.
     """
 
 
@@ -105,6 +124,8 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
         )
         if sys.stdout is not None:
             sys.stdout.flush()
+    except NothingSmaller as outcome:
+        return _fail(str(outcome), Exit.UNKNOWN)
     except UserMistake as mistake:
         return _fail(str(mistake), Exit.MISTAKE)
     except click.exceptions.NoArgsIsHelpError as bare:
@@ -161,7 +182,7 @@ def _word_that_is_not_utf8(error: Exception) -> str:
 
 def _fail(line: str, status: Exit) -> int:
     """Print `line` to standard error and return `status`."""
-    click.echo(f"reprise: {short_lines(line)}", err=True)
+    click.echo(f"reprise: {with_installed_pages(short_lines(line))}", err=True)
     return status
 
 

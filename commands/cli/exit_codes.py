@@ -14,10 +14,17 @@ class Exit(IntEnum):
     UNKNOWN = 2
     INTERRUPTED = 130
     MISTAKE = 254
-    """Wrong arguments, or the world lacks a capability."""
     INTERNAL = 255
-    """A defect of the harness, or a replay that was not identical."""
 
+
+MEANINGS = {
+    Exit.VALID: "Valid.",
+    Exit.INVALID: "Invalid: a checker found a violation.",
+    Exit.UNKNOWN: "Unknown: nothing was proved.",
+    Exit.INTERRUPTED: "Interrupted.",
+    Exit.MISTAKE: "A mistake in the arguments or files, or this machine lacks something.",
+    Exit.INTERNAL: "The run could not be made, as when a node does not start; or Reprise failed.",
+}
 
 _FOR_VALID: dict[Any, Exit] = {True: Exit.VALID, False: Exit.INVALID, "unknown": Exit.UNKNOWN}
 

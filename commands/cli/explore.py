@@ -12,6 +12,7 @@ from typing import Any, Final
 import click
 
 from commands.cli.exit_codes import Exit
+from commands.cli.help_page import Group
 from commands.cli.options import (
     key_value_option,
     no_zeros_option,
@@ -31,7 +32,13 @@ OF_A_PROGRAM: Final = (
 
 
 @click.group(
-    name="explore", commands=[images, crashes], invoke_without_command=True, no_args_is_help=True
+    name="explore",
+    commands=[images, crashes],
+    invoke_without_command=True,
+    no_args_is_help=True,
+    cls=Group,
+    example="explore --run './db load {data}' --check './db verify {data} {output}'",
+    common="--run --check --prepare --system --phase --power --budget",
 )
 @click.option(
     "--run",
@@ -138,11 +145,7 @@ def command(
     """Test every crash state of a program (--run) or of a server (--system).
 
     The commands images and crashes do that for the reference cluster.
-
-    \b
-    reprise explore --prepare './db init {data}' --run './db load {data}' \\
-        --check './db verify {data} {output}'
-    """  # noqa: D301 - click reads the backspace
+    """
     of_program = {name: how.pop(name) for name in OF_A_PROGRAM}
     given = next((f"--{name.replace('_', '-')}" for name, value in of_program.items() if value), "")
     how["zeros"] = not how.pop("no_zeros")

@@ -8,10 +8,11 @@ import click
 
 from commands.campaign.extras import require
 from commands.cli.find_run import find_run_path
+from commands.cli.help_page import Command
 from harness.errors import UserMistake
 
 
-@click.command(name="export")
+@click.command(name="export", cls=Command, example="export store/latest --to csv")
 @click.argument("run", type=click.Path(path_type=Path), default=Path("store/latest"))
 @click.option(
     "--to",

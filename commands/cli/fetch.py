@@ -3,9 +3,10 @@
 import click
 
 from commands.campaign.extras import require
+from commands.cli.help_page import Command
 
 
-@click.command(name="fetch")
+@click.command(name="fetch", cls=Command, example="fetch")
 def command() -> None:
     """Install every library that some command needs, and the tools of the tests."""
     for library in ("aiormq", "distributed", "numba", "pyarrow"):

@@ -11,6 +11,7 @@ import click
 from commands.campaign.run.world_errors import world_errors
 from commands.cli.client_watch import watch_client
 from commands.cli.exit_codes import exit_for
+from commands.cli.help_page import Command
 from commands.cli.options import key_value_option, output_options
 from commands.cli.progress import progress
 from harness.checkers.checker import verdict_word
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from workloads.promise.definition import Definition
 
 
-@click.command(name="lint")
+@click.command(name="lint", cls=Command, example="lint --system ./mydb.py")
 @click.option(
     "--system",
     required=True,

@@ -10,20 +10,22 @@ from pathlib import Path
 
 import click
 
-from cluster.command_name import CALLED, REPRISE
+from cluster.command_name import CALLED
+from commands.cli.help_page import Group
 from harness.errors import UserMistake
+from harness.manual import HOME, with_installed_pages
 
 TEMPLATES = Path(__file__).parents[1] / "templates"
-EXAMPLES = TEMPLATES.parents[1 if REPRISE == "./reprise" else 2] / "examples"  # checkout, package
+EXAMPLES = HOME / "examples"
 _SYSTEM = re.compile(r"^(class \w+\((reprise\.)?System\)|\[system\]|x-reprise:)", re.MULTILINE)
 
 
-@click.group(name="new")
+@click.group(name="new", cls=Group, example="new system mydb")
 def command() -> None:
     """Write a working file to start from."""
 
 
-@command.command()
+@command.command(example="new system mydb")
 @click.argument("name")
 def system(name: str) -> None:
     """Write a system of your own.
@@ -34,7 +36,7 @@ def system(name: str) -> None:
     click.echo(f"try: {CALLED} run register --system ./{name}.py")
 
 
-@command.command()
+@command.command(example="new workload orders")
 @click.argument("name")
 def workload(name: str) -> None:
     """Write a workload of your own.
@@ -45,7 +47,7 @@ def workload(name: str) -> None:
     click.echo(f"try: {CALLED} run ./{name}.py --system ./mydb.py")
 
 
-@command.command()
+@command.command(example="new scenario crash")
 @click.argument("name")
 def scenario(name: str) -> None:
     """Write NAME.toml, a scenario: workload, system and faults of a run."""
@@ -53,7 +55,7 @@ def scenario(name: str) -> None:
     click.echo(f"try: {CALLED} run --scenario {name}.toml")
 
 
-@command.command()
+@command.command(example="new plan night")
 @click.argument("name")
 def plan(name: str) -> None:
     """Write NAME.toml, a plan of searches and runs for a night."""
@@ -80,7 +82,7 @@ def _system_here() -> str:
     return ""
 
 
-@command.command()
+@command.command(example="new examples")
 def examples() -> None:
     """Write the folder examples, with the files that the documentation uses."""
     if Path("examples").exists():
@@ -99,7 +101,7 @@ def _write(name: str, files: dict[str, str]) -> None:
             raise UserMistake(f"{path} exists already")
     type_name = "".join(word[:1].upper() + word[1:] for word in name.split("_"))
     for template, path in targets.items():
-        text = template.read_text(encoding="utf-8")
+        text = with_installed_pages(template.read_text(encoding="utf-8"))
         text = text.replace("NewName", type_name).replace("new_name", name)
         path.write_text(text.replace("new-name", name), encoding="utf-8")
         click.echo(f"wrote {path}")

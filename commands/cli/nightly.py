@@ -11,12 +11,14 @@ import msgspec
 
 from commands.campaign.run.store_check import check_store
 from commands.cli.exit_codes import Exit
+from commands.cli.help_page import Command
 from commands.cli.options import output_options, read_text, scheduler_option, store_option
 from commands.cli.output import print_notice, print_result
 from commands.cli.progress import progress
 from harness.errors import UserMistake
 from harness.records.night_folder import NightFolder
 from harness.records.night_plan import NightPlan
+from harness.toml_places import located
 
 _EXITS: Final[dict[str, Exit]] = {
     "error": Exit.INTERNAL,
@@ -26,7 +28,7 @@ _EXITS: Final[dict[str, Exit]] = {
 }
 
 
-@click.command(name="nightly")
+@click.command(name="nightly", cls=Command, example="nightly night.toml")
 @click.argument("plan", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @click.option(
     "--accept",
@@ -59,7 +61,7 @@ def command(
             plan, text, store, accepting, ignore if quiet else print_notice
         )
     except UserMistake as mistake:
-        raise UserMistake(f"{plan}: {mistake}") from None
+        raise UserMistake(located(str(mistake), plan, text)) from None
     output = NightOutput(partial(progress, quiet=quiet), print_notice, ENTRY_OUTPUT)
     night = run_night(loaded, built, store, scheduler, output)
     return _print_result(loaded, night, json=json, quiet=quiet)

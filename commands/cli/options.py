@@ -56,6 +56,8 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     """The `SshAccess` from ``--hosts`` and the other options for hosts."""
     changes: dict[str, Any]
     """Fields of `Scenario` that options set."""
+    path: Path | None = None
+    """Where `file` was read from."""
     accept: Path | None = None
     accept_all: bool = False
 
@@ -94,11 +96,13 @@ def _scenario_in(path: Path, names: Known, system: str | None) -> Scenario:
     """Read the scenario file `path` for ``--system``, if given. Raise UserMistake with its name."""
     from commands.campaign.subjects.catalogue import scenario_from_file
     from harness.scenario import ScenarioError, load_scenario
+    from harness.toml_places import located
 
+    text = read_text(path)
     try:
-        return scenario_from_file(load_scenario(read_text(path), names), path, system)
+        return scenario_from_file(load_scenario(text, names), path, system)
     except ScenarioError as error:
-        raise UserMistake(f"{path}: {error}") from None
+        raise UserMistake(located(str(error), path, text)) from None
 
 
 def request_from(values: Mapping[str, Any]) -> Request:
@@ -137,6 +141,7 @@ def request_from(values: Mapping[str, Any]) -> Request:
         quiet=values["quiet"],
         verbose=values.get("verbose", False),
         file=file,
+        path=values["scenario"],
         concurrency=values["concurrency"],
         reach=reach_from(values),
         changes=_changes(values, file or Scenario(workload="")),
@@ -245,7 +250,7 @@ copy_option: Final = click.option(
 no_zeros_option: Final = click.option(
     "--no-zeros",
     is_flag=True,
-    help="Let no power loss keep the new length of a file without its new bytes.",
+    help="Never fill unsynced data with zeros at a power loss.",
 )
 bug_option: Final = click.option(
     "--bug", metavar="ID", help="Run the cluster with this seeded bug (see reprise bugs list)."

@@ -30,6 +30,7 @@ from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
 from harness.history.shown import printable
+from harness.manual import with_installed_pages
 from harness.records.cause_groups import groups_of_run, signature_of
 from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
@@ -155,7 +156,7 @@ def _print_lines(lines: Iterable[str]) -> None:
         if line.startswith(_EXCUSED):  # the guard of the stream would escape the colour
             click.secho(printable(line), file=unguarded(sys.stdout), dim=True)
         else:
-            click.echo(line)
+            click.echo(with_installed_pages(line))
 
 
 def _accepted_in_short(summaries: Sequence[Summary]) -> list[str]:
@@ -487,13 +488,13 @@ def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> lis
 
 def print_notice(line: str) -> None:
     """Print a line that is no result on standard error."""
-    click.echo(f"reprise: {line}", err=True)
+    click.echo(f"reprise: {with_installed_pages(line)}", err=True)
 
 
 def print_result(text: str, results: Mapping[str, Any], *, json: bool, quiet: bool) -> None:
     """Print `text`, and with `json` the `results` after it; with both options only these."""
     if not (json and quiet):
-        click.echo(text)
+        click.echo(with_installed_pages(text))
     if json:
         print_json(results)
 

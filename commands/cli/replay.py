@@ -13,13 +13,19 @@ from commands.campaign.run.store_check import check_store
 from commands.campaign.run.timestamps import start_time_now
 from commands.campaign.subjects.known_names import WORLDS
 from commands.cli.find_run import StoredPath, cause_option
+from commands.cli.help_page import Command
 from commands.cli.options import copy_option, host_options, output_options, store_option
 from commands.cli.parameter_types import DURATION
 from commands.cli.progress import progress
 from harness.errors import UserMistake
 
 
-@click.command(name="replay")
+@click.command(
+    name="replay",
+    cls=Command,
+    example="replay store/latest",
+    common="--cause --times --until --world",
+)
 @click.argument("run", type=StoredPath(path_type=Path))
 @click.option(
     "--world",

@@ -7,9 +7,10 @@ from pathlib import Path
 import click
 
 from commands.cli.find_run import find_run_path
+from commands.cli.help_page import Command
 
 
-@click.command(name="report")
+@click.command(name="report", cls=Command, example="report store/latest")
 @click.argument("path", type=click.Path(path_type=Path), default=Path("store/latest"))
 def command(path: Path) -> int:
     """Write the HTML report of the run in PATH (default: store/latest) and print its path.

@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 
 import click
+import msgspec
 from click.core import ParameterSource
 
 from commands.campaign.run.progress import Progress
@@ -45,7 +46,13 @@ QUICK_S = 1.0
 """A simulated run of the reference cluster shows progress only when it takes longer."""
 
 
-@click.command(name="run", cls=WorkloadCommand)
+@click.command(
+    name="run",
+    cls=WorkloadCommand,
+    example="run --system ./mydb.py --nemesis kill,partition",
+    common="--system --world --nemesis --nodes --time-limit --seed --scenario -o",
+    sibling=("search", "to look for bugs with many seeds and all kinds of fault"),
+)
 @click.argument("workload", required=False)
 @click.option(
     "--world",
@@ -62,19 +69,49 @@ QUICK_S = 1.0
 @output_options
 @verbose_option
 def command(**values: Any) -> int:
-    """Run WORKLOAD and check its history.
+    """Run WORKLOAD under faults and check its history.
+
+    A system (--system) runs once; without WORKLOAD, with the first one that its client supports.
 
     In simulation, the reference cluster runs up to 100 seeds and stops at the first that is not
     valid; with --seed it runs only that one.
 
-    Without WORKLOAD, test the three guarantees of the reference cluster: first in 40 simulated
-    seeds, then on real processes.
+    Without WORKLOAD and --system, test the three guarantees of the reference cluster: first in 40
+    simulated seeds, then on real processes.
     """
     request = request_from(values)
     source = click.get_current_context().get_parameter_source("hosts")
     if source is ParameterSource.COMMANDLINE and "ssh" not in request.worlds:
         raise UserMistake("--hosts needs --world ssh")
+    if request.workload is None and not request.subject.default_workload():
+        request = msgspec.structs.replace(request, workload=_first_workload(request))
     return _run(request)
+
+
+def _first_workload(request: Request) -> str:
+    """Return the first workload that a search of the system would run, and name the others.
+
+    Workloads may share data, which only a search tries out before it runs them together.
+    """
+    from commands.campaign.systems.supported_workloads import Probe
+    from commands.cli.scenarios import supported_scenarios
+
+    def prepare(scenario: Scenario) -> None:
+        if scenario.world == "ssh":
+            raise UserMistake(
+                "only a running node tells what this client supports; over SSH, name a workload"
+            )
+        prepare_worlds(scenario)
+
+    world = request.worlds[0] if request.worlds else request.subject.default_world
+    probe = Probe(prepare=prepare, store=Store(request.store), start_time=start_time_now())
+    first, *others = (one.workload for one in supported_scenarios(request, world, probe))
+    if others and not request.quiet:
+        print_notice(
+            f"running {first}; the client also supports {', '.join(others)}: "
+            "name one, or use reprise search for all"
+        )
+    return first
 
 
 def _run(request: Request) -> int:

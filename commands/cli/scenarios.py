@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 
+from commands.campaign.project.extensions import is_file
+from commands.campaign.run.options import UnknownOption
 from commands.campaign.run.refusals import offering_another_world
 from commands.cli.accepting import with_accepted
-from commands.cli.options import Request
+from commands.cli.options import Request, read_text
 from harness.errors import UserMistake
-from harness.scenario import Scenario, check_values, parse_concurrency
+from harness.scenario import Scenario, check_values, parse_concurrency, workloads_in
+from harness.toml_places import located, place_of
+
+if TYPE_CHECKING:
+    from commands.campaign.systems.supported_workloads import Probe
 
 
 def scenarios_from(
@@ -37,7 +47,58 @@ def scenarios_from(
             clients = parse_concurrency(request.concurrency, scenario.nodes)
             scenario = msgspec.structs.replace(scenario, concurrency=clients)
         check_values(scenario)
-        with offering_another_world(scenario, request.subject.try_world):
+        with (
+            offering_another_world(scenario, request.subject.try_world),
+            _naming_the_line(request, scenario),
+        ):
             request.subject.check(scenario)
         scenarios.append(with_accepted(scenario, request.accept, accept_all=request.accept_all))
     return scenarios
+
+
+def supported_scenarios(request: Request, world: str, probe: Probe) -> list[Scenario]:
+    """Return a scenario in `world` for each workload that fits the client and the options."""
+    subject = request.subject
+    unnamed = request.scenario("", world, 0)
+    unnamed = msgspec.structs.replace(unnamed, **{**subject.usual_size(world), **request.changes})
+    scenarios, mistakes = [], []
+    for workload in subject.searching.workloads(unnamed, probe):
+        try:
+            named = msgspec.structs.replace(request, workload=workload, worlds=())
+            scenarios += scenarios_from(named, workload=None, worlds=[world])
+        except UserMistake as mistake:  # an option may belong to another workload
+            # A mistake in the user's own workload must not let the search pass without it.
+            is_own = any(map(is_file, workloads_in(workload)))
+            if is_own and not isinstance(mistake, UnknownOption):
+                raise
+            mistakes.append(mistake)
+    if not scenarios:
+        raise mistakes[0]
+    return scenarios
+
+
+@contextmanager
+def _naming_the_line(request: Request, scenario: Scenario) -> Iterator[None]:
+    """Add file and line to a mistake that is about a value of the system or of the scenario."""
+    try:
+        yield
+    except UserMistake as mistake:
+        # The class stays, because callers tell mistakes apart by it.
+        mistake.args = (_with_line(str(mistake), request, Path(scenario.system)),)
+        raise
+
+
+def _with_line(message: str, request: Request, system: Path) -> str:
+    if re.search(r": line \d+", message):
+        return message
+    if message.startswith((f"{system}: ", "faults of the system:")):
+        if system.suffix != ".toml" or not system.is_file():
+            return message
+        return located(message.removeprefix(f"{system}: "), system, read_text(system))
+    if request.path is None:
+        return message
+    text = read_text(request.path)
+    place = place_of(message, text)
+    if place is None or place.keys[0] in request.changes:  # an option has replaced that value
+        return message
+    return located(message, request.path, text)

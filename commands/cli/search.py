@@ -50,7 +50,23 @@ REAL_TIME_SEEDS = 20
 FRESH_SEEDS = 1_000_000
 
 
-@click.command(name="search", cls=WorkloadCommand)
+class _World(click.Choice[str]):
+    """One world of a search. Those that only ``run`` takes are refused with its name."""
+
+    def get_invalid_choice_message(self, value: Any, ctx: click.Context | None) -> str:
+        message = super().get_invalid_choice_message(value, ctx)
+        if value == "ssh" or "," in str(value):
+            return f"{message} For ssh, or for several worlds, use reprise run."
+        return message
+
+
+@click.command(
+    name="search",
+    cls=WorkloadCommand,
+    example="search --system ./mydb.py --budget 10m",
+    common="--system --budget --seeds --world --nemesis --keep-going --accept -o",
+    sibling=("run", "to try a new system, to run one seed or scenario, or to run over SSH"),
+)
 @click.argument("workload", required=False)
 @click.option(
     "--seeds",
@@ -61,7 +77,7 @@ FRESH_SEEDS = 1_000_000
 @system_option
 @click.option(
     "--world",
-    type=click.Choice(("sim", "local", "docker")),
+    type=_World(("sim", "local", "docker")),
     help="Where a system runs: in simulation, as processes (the default), or in containers.",
 )
 @click.option("--budget", "budget_s", type=DURATION, help="How long to search, such as 10m.")
@@ -133,6 +149,8 @@ def command(
     if like is not None:
         altered = varied or keep_going or bool(scheduler)
         return _search_like(like, request, seeds=seeds, budget_s=budget_s, altered=altered)
+    if request.workload is None and (usual := request.subject.default_workload()):
+        request = msgspec.structs.replace(request, workload=usual)
     if varied and not request.subject.quick_seeds:
         raise UserMistake("--wide and --mixed work in simulation, and not with --system")
     probe = _probe(request, budget_s, scheduler)
@@ -259,10 +277,7 @@ def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> li
     """Return the scenario to search, or one for each workload if the request names none. Raise
     UserMistake if the options exclude each other.
     """
-    from commands.campaign.project.extensions import is_file
-    from commands.campaign.run.options import UnknownOption
-    from commands.cli.scenarios import scenarios_from
-    from harness.scenario import workloads_in
+    from commands.cli.scenarios import scenarios_from, supported_scenarios
 
     if wide and mixed:
         raise UserMistake("give --wide or --mixed, not both")
@@ -277,24 +292,7 @@ def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> li
     worlds = request.worlds or (subject.default_world,)
     if request.workload is not None:
         return scenarios_from(request, workload=None, worlds=worlds)[:1]
-    unnamed = request.scenario("", worlds[0], 0)
-    unnamed = msgspec.structs.replace(
-        unnamed, **{**subject.usual_size(worlds[0]), **request.changes}
-    )
-    scenarios, mistakes = [], []
-    for workload in subject.searching.workloads(unnamed, probe):
-        try:
-            named = msgspec.structs.replace(request, workload=workload)
-            scenarios += scenarios_from(named, workload=None, worlds=worlds)
-        except UserMistake as mistake:  # an option may belong to another workload
-            # A mistake in the user's own workload must not let the search pass without it.
-            is_own = any(map(is_file, workloads_in(workload)))
-            if is_own and not isinstance(mistake, UnknownOption):
-                raise
-            mistakes.append(mistake)
-    if not scenarios:
-        raise mistakes[0]
-    return scenarios
+    return supported_scenarios(request, worlds[0], probe)
 
 
 def _search_like(

@@ -6,13 +6,14 @@ from pathlib import Path
 
 import click
 
+from commands.cli.help_page import Command
 from commands.cli.options import store_option
 from harness.errors import UserMistake
 
 HOST = "127.0.0.1"
 
 
-@click.command(name="serve")
+@click.command(name="serve", cls=Command, example="serve")
 @store_option
 @click.option(
     "--port",

@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from commands.cli.find_run import StoredPath, cause_option
+from commands.cli.help_page import Command
 from commands.cli.options import (
     copy_option,
     host_options,
@@ -20,7 +21,7 @@ from commands.cli.options import (
 from commands.cli.parameter_types import DURATION
 
 
-@click.command(name="shrink")
+@click.command(name="shrink", cls=Command, example="shrink store/latest", common="--budget --cause")
 @click.argument("run", type=StoredPath(path_type=Path))
 @click.option(
     "--budget",
@@ -45,8 +46,8 @@ def command(
     \b
     The exit code says whether shrinking worked, not whether the run is valid:
       0    the smaller run fails reliably
-      2    it does not (in real time)
-      254  there is nothing to shrink, or nothing smaller was found
+      2    it does not, or nothing smaller was found (in real time)
+      254  there is nothing to shrink
       255  its replays differ (in simulation)
     """  # noqa: D301 - click needs the backspace itself
     from commands.campaign.subjects.catalogue import subject_of_run

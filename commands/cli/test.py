@@ -9,13 +9,19 @@ from pathlib import Path
 
 import click
 
+from commands.cli.help_page import Command
 from commands.cli.leftover_processes import run_to_end
 from harness.errors import UserMistake
 
 _ROOT = Path(__file__).resolve().parents[2]
 
 
-@click.command(name="test", context_settings={"ignore_unknown_options": True})
+@click.command(
+    name="test",
+    context_settings={"ignore_unknown_options": True},
+    cls=Command,
+    example="test --quick",
+)
 @click.option("--quick", is_flag=True, help="Skip tests that are slow or start real processes.")
 @click.option("--long", is_flag=True, help="Run or resume the long tier in place of the gate.")
 @click.option(

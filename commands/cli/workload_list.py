@@ -6,8 +6,10 @@ from __future__ import annotations
 
 import click
 
+from commands.cli.help_page import Command
 
-class WorkloadCommand(click.Command):
+
+class WorkloadCommand(Command):
     """A command whose help ends with all workloads."""
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

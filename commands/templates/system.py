@@ -2,7 +2,8 @@
 
     reprise run register --system ./new_name.py
 
-The reference is in docs/systems.md and docs/clients.md.
+For the system, see docs/systems.md.
+For its client, see docs/clients.md.
 """
 
 import json

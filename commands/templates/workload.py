@@ -6,7 +6,7 @@ from reprise import Promise, always, operation
 
 
 class NewNamePromise(Promise):
-    """What the system promises. docs/promises.md has arguments, reads, further rules and models."""
+    """What the system promises. For arguments, reads, rules and models, see docs/promises.md."""
 
     name = "unique ids"
 

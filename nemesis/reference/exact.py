@@ -7,13 +7,12 @@ Nothing is drawn here; random schedules use `crash_replay`.
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, get_args
 
-import msgspec
-
 from cluster.reference.node.crash_points import UnknownCrashPoint, check_order
 from cluster.reference.raft.peer import Role
 from cluster.requests import CrashOrder
 from cluster.worlds.world import World
 from harness.errors import UserMistake
+from harness.typed_values import WrongValue, converted
 from nemesis.exact import ExactSteps
 from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.targets import targets_of
@@ -29,9 +28,9 @@ def crash_order(value: Mapping[str, Any]) -> CrashOrder:
         allowed = ", ".join(CrashOrder.__struct_fields__)
         raise UserMistake(f"arm: unknown argument {wrong[0]!r}; allowed: {allowed}")
     try:
-        order = msgspec.convert(fields, CrashOrder)
+        order = converted(fields, CrashOrder)
         check_order(order)
-    except (msgspec.ValidationError, UnknownCrashPoint) as error:
+    except (WrongValue, UnknownCrashPoint) as error:
         raise UserMistake(f"arm: {error}") from None
     if order.nth < 1:
         raise UserMistake(f"arm: nth is {order.nth}; passes are counted from 1")

@@ -282,3 +282,17 @@ def test_removing_it_leaves_the_other_package(installation: Path) -> None:
         run(python, "-c", "import cluster; print(cluster.STRANGER)", folder=installation)
         == "True\n"
     )
+
+
+def test_the_package_names_only_what_it_has(installation: Path, tmp_path: Path) -> None:
+    """Help and templates lead to pages that exist, and list no command of a checkout."""
+    program = installation / "venv" / "bin" / "reprise"
+    overview = run(program, "--help", folder=tmp_path)
+    run(program, "new", "system", "mydb", folder=tmp_path)
+    template = (tmp_path / "mydb.py").read_text()
+
+    assert not re.search(r"(?m)^  (test|fetch) ", overview)
+    for text in (overview, run(program, "search", "--help", folder=tmp_path), template):
+        pages = re.findall(r"[^\s(]*docs/\S+\.md", text)
+        assert pages
+        assert [page for page in pages if not (tmp_path / page).is_file()] == []

@@ -14,6 +14,7 @@ from harness.errors import UserMistake
 from harness.generator import PENDING, SECOND_NS, Answer, Context, Generator, refused_without_leader
 from harness.history.operation import Operation
 from harness.scenario import Seconds
+from harness.typed_values import converted
 
 ASK_AGAIN_NS = SECOND_NS // 10
 
@@ -30,10 +31,7 @@ def steps_from(raw: Sequence[Any], fs: Sequence[str]) -> tuple[Step, ...]:
     """Return the steps in a scenario's option. `fs` are the workload's operations. Raises
     UserMistake.
     """
-    try:
-        steps = msgspec.convert(raw, tuple[Step, ...])
-    except msgspec.ValidationError as error:
-        raise UserMistake(f"options.operations: {error}") from None
+    steps = converted(raw, tuple[Step, ...], "options.operations")
     for step in steps:
         if step.f not in fs:
             raise UserMistake(

@@ -64,7 +64,7 @@ PENDING: tuple[Pending, ...] = tuple(
             "P26",
             "a nonce counter wraps to zero",
             _DESIGN,
-            "runs of 2**64 values; tests/unit/encryption has the counter",
+            "runs of 2**64 values; a unit test has the counter",
         ),
         (
             "P27-P33",
@@ -142,7 +142,7 @@ PENDING: tuple[Pending, ...] = tuple(
             "R-D16",
             "a timeout is reported as a definite failure",
             "jepsen #596",
-            "a mistake of clients, not of nodes: tests/unit cover the client",
+            "a mistake of clients, not of nodes: unit tests cover the client",
         ),
         (
             "R-E3",

@@ -198,7 +198,7 @@ BUGS = (
         source=_SOURCE,
         caught_by=(),
         scenario=None,
-        shows="a node with a memory store, only in tests/unit/machine/test_registry_bugs.py",
+        shows="a node with a memory store, only in a unit test",
         parts={"registry": _any_store_accepted},
     ),
     Bug(

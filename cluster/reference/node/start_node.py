@@ -39,11 +39,9 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument(
         "--key-file",
         type=Path,
-        help="start with data keys, encrypted by the key in this file (docs/data-keys.md)",
+        help="start with data keys, encrypted by the key in this file",
     )
-    parser.add_argument(
-        "--mvcc", action="store_true", help="keep old values too (docs/reference-cluster.md)"
-    )
+    parser.add_argument("--mvcc", action="store_true", help="keep old values too")
     parser.add_argument(
         "--rotate-on-start",
         action="store_true",

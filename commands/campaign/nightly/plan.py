@@ -37,8 +37,18 @@ from harness.checkers.entries import EVERY_CAUSE
 from harness.errors import UserMistake, allowed_names
 from harness.records.accept_file import read_accepted
 from harness.records.night_plan import Expected, Explore, NightPlan, Step
-from harness.scenario import Known, Scenario, check_names, load_scenario, with_stored_words
+from harness.scenario import (
+    Known,
+    Scenario,
+    ScenarioError,
+    check_names,
+    load_scenario,
+    refuse_empty_episodes,
+    with_stored_words,
+)
+from harness.toml_places import located
 from harness.toml_reader import NotToml, parse_toml
+from harness.typed_values import converted
 from workloads.antithesis import TEST_COMMANDS
 from workloads.on_systems import ON_SYSTEMS
 
@@ -46,6 +56,8 @@ ENTRIES_MAX = 1_000
 _SECONDS = {"s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 _CHANGES = tuple(name for name in Scenario.__struct_fields__ if name not in ("workload", "world"))
 _NAME = r"^[A-Za-z0-9][A-Za-z0-9._+-]*\Z"
+_NAME_IN_WORDS = "a letter or digit, and then letters, digits and . _ + -"
+_Duration = Annotated[str, msgspec.Meta(description='a duration such as "90s", "4m" or "1h"')]
 
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -58,7 +70,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     """
 
     name: Annotated[str, msgspec.Meta(min_length=1, max_length=100)]
-    budget: str
+    budget: _Duration
     search: str | bool = ""
     run: str = ""
     explore: Explore | None = None
@@ -75,12 +87,14 @@ class _File(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     `build` is a shell command, and `accept` the file of accepted causes for searches and runs.
     """
 
-    name: Annotated[str, msgspec.Meta(pattern=_NAME, max_length=100)]
+    name: Annotated[str, msgspec.Meta(pattern=_NAME, max_length=100, description=_NAME_IN_WORDS)]
     build: str = ""
     accept: str = ""
-    shrink: str = "1m"
-    keep: str = ""
-    webhook: Annotated[str, msgspec.Meta(pattern=r"^(https?://\S+)?$")] = ""
+    shrink: _Duration = "1m"
+    keep: _Duration = ""
+    webhook: Annotated[
+        str, msgspec.Meta(pattern=r"^(https?://\S+)?$", description="an http(s) URL")
+    ] = ""
     entries: Annotated[list[Entry], msgspec.Meta(min_length=1, max_length=ENTRIES_MAX)]
 
 
@@ -112,11 +126,7 @@ def _parsed(text: str) -> _File:
         raw = parse_toml(text)
     except NotToml as error:
         raise UserMistake(f"the plan is not TOML: {error}") from None
-    _refuse_unknown_keys(raw)
-    try:
-        return msgspec.convert(raw, _File)
-    except msgspec.ValidationError as error:
-        raise UserMistake(_one_line(str(error))) from None
+    return converted(raw, _File)
 
 
 def load_plan(text: str, about: PlanContext) -> NightPlan:
@@ -142,21 +152,6 @@ def load_plan(text: str, about: PlanContext) -> NightPlan:
         webhook=file.webhook,
         build=file.build,
     )
-
-
-def _refuse_unknown_keys(raw: Mapping[str, Any]) -> None:
-    """Raise UserMistake for the first key that a plan, or an entry, does not have."""
-    entries = raw.get("entries")
-    tables = [("", raw, _File.__struct_fields__)]
-    for number, entry in enumerate(entries if isinstance(entries, list) else ()):
-        if isinstance(entry, Mapping):
-            where = f"entries[{number}] {entry.get('name', '')!r}: "
-            tables.append((where, entry, Entry.__struct_fields__))
-    for where, table, allowed in tables:
-        for key in table:
-            if key not in allowed:
-                hint = allowed_names(key, allowed)
-                raise UserMistake(f"{where}{key}: there is no such key; {hint}")
 
 
 def _step(entry: Entry, about: PlanContext) -> Step:
@@ -280,7 +275,11 @@ def _scenario(what: str, world: str, changes: Mapping[str, Any], about: PlanCont
     if "options" in changes:
         changes = {**changes, "options": absolute_paths(changes["options"], about.folder)}
     if what.endswith(".toml"):
-        base = load_scenario(about.read(what), about.known)
+        text = about.read(what)
+        try:
+            base = load_scenario(text, about.known)
+        except ScenarioError as error:
+            raise UserMistake(located(str(error), what, text)) from None
         base = scenario_from_file(base, about.folder / what, changes.get("system"))
         world = world or base.world
         fields = {**msgspec.to_builtins(base), **changes, "world": world}
@@ -292,11 +291,9 @@ def _scenario(what: str, world: str, changes: Mapping[str, Any], about: PlanCont
     if wrong:
         hint = allowed_names(wrong[0], _CHANGES)
         raise UserMistake(f"scenario.{wrong[0]}: there is no such key; {hint}")
-    try:
-        scenario = msgspec.convert(fields, Scenario)
-    except msgspec.ValidationError as error:
-        raise UserMistake(f"scenario: {_one_line(str(error))}") from None
-    scenario = with_stored_words(scenario, about.known)
+    scenario = with_stored_words(converted(fields, Scenario, "scenario"), about.known)
+    if "faults" in changes:
+        refuse_empty_episodes(scenario)
     check_names(scenario, about.known)
     subject_of(scenario.system).check(scenario)
     return scenario
@@ -307,10 +304,3 @@ def _seconds(text: str, key: str = "budget") -> float:
     if match is None or float(match[1]) == 0:
         raise UserMistake(f"{key}: {text!r} is not a duration; write 90s, 4m or 1h")
     return float(match[1]) * _SECONDS[match[2]]
-
-
-def _one_line(message: str) -> str:
-    """Translate a message of msgspec: first the key, then the problem."""
-    problem, _, path = message.partition(" - at ")
-    where = path.strip("`").removeprefix("$").removeprefix(".")
-    return f"{where}: {problem}".replace("`", "") if where else problem.replace("`", "")

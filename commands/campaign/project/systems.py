@@ -39,7 +39,9 @@ from commands.campaign.extras import fetch_for_scenario, load_with_libraries, re
 from harness.errors import UserMistake, allowed_names
 from harness.scenario import NEWEST_RULES, REFERENCE, STACK_RULES, WORKLOAD_RULES, Scenario
 from harness.text_files import read_bytes
+from harness.toml_places import located
 from harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
+from harness.typed_values import converted
 from harness.user_files import missing_file, words_of
 
 _KEY_MAX = 60
@@ -301,14 +303,17 @@ def _in_toml(path: Path, *, only_client: bool) -> type[System]:
             else " (see docs/systems.md)"
         )
         raise UserMistake(f"{path} has no table [system]{other}")
+    text = read_toml_text(path)
     for key in keys:
         if key not in Description.__struct_fields__:
             hint = allowed_names(key[:_KEY_MAX], Description.__struct_fields__)
-            raise UserMistake(f"{path}: [system] has no key {key[:_KEY_MAX]!r}; {hint}")
+            message = f"[system] has no key {key[:_KEY_MAX]!r}; {hint}"
+            raise UserMistake(located(message, path, text))
     try:
-        return _drawable(described(read_toml_text(path), path, only_client=only_client))
+        return _drawable(described(text, path, only_client=only_client, convert=converted))
     except ValueError as error:
-        raise UserMistake(f"{path}: {' '.join(str(error).split())[:_MESSAGE_MAX]}") from None
+        message = " ".join(str(error).split())[:_MESSAGE_MAX]
+        raise UserMistake(located(message, path, text)) from None
 
 
 def _checked(found: object, name: str) -> type[System]:

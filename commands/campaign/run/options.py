@@ -7,12 +7,13 @@ of a workload are in its module.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any, Literal, get_args, get_origin
+from typing import Annotated, Any, Literal
 
 import msgspec
 
 from harness.errors import allowed_names
 from harness.scenario import NODES_MAX, SECONDS_MAX, Percent, ScenarioError
+from harness.typed_values import WrongValue, converted
 from workloads.exact import ExactStep
 
 COUNT_MAX = 2**31 - 1
@@ -82,14 +83,6 @@ def check_options(
                 f"{workload} has no option {name!r}; {allowed_names(name, allowed)}{remedy}"
             )
         try:
-            msgspec.convert(value, allowed[name])
-        except msgspec.ValidationError as error:
-            raise ScenarioError(
-                f"option {name}: {value!r} is not allowed; {_allowed_values(allowed[name], error)}"
-            ) from None
-
-
-def _allowed_values(kind: Any, error: msgspec.ValidationError) -> str:
-    if get_origin(kind) is Literal:
-        return f"allowed: {', '.join(map(str, get_args(kind)))}"
-    return str(error).replace("`", "")
+            converted(value, allowed[name], f"option {name}")
+        except WrongValue as error:
+            raise ScenarioError(str(error)) from None

@@ -27,7 +27,7 @@ from commands.campaign.shrink.regression_test import write_test
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.shrink.wording import needed_lines
 from commands.campaign.systems.repeats import Failure, Repeater, Repetition
-from harness.errors import UserMistake
+from harness.errors import NothingSmaller
 from harness.history.operation import NEMESIS
 from harness.records.shrunk import FailureRate, shrunk_run
 from harness.scenario import Known, Scenario, load_scenario
@@ -212,7 +212,7 @@ def shrink_system(
     summary.
 
     An earlier result is shrunk further. `progress(tried, words)` is called after every run. Raises
-    UserMistake if nothing smaller was found.
+    NothingSmaller if there is no result.
     """
     folder = shrunk_run(failure.run, failure.cause)
     found = [failure.scenario]
@@ -223,7 +223,7 @@ def shrink_system(
         shrinking = _Shrinking(repeats.run, found, budget_s, progress, clock)
         result = shrinking.shrink(folder, cut_scenario(failure.scenario, clue))
     if result is None:
-        raise UserMistake(
+        raise NothingSmaller(
             _why_nothing(shrinking, folder if folder.results.exists() else failure.run)
         )
     scenario, failed, runs = result
@@ -265,7 +265,10 @@ def _why_nothing(shrinking: _Shrinking, run: RunFolder) -> str:
     if shrinking.left_out and not shrinking.tried:
         tried = f"{run.path}: nothing was tried"
     if not shrinking.left_out:
-        return f"{tried}; reprise replay shows how often the run itself fails"
+        return (
+            f"{tried}; the finding stands, and this run remains its smallest example; "
+            "reprise replay shows how often it fails"
+        )
     minutes = math.ceil(shrinking.budget_needed_s() / 60)
     run_s = shrinking.run_s(shrinking.found[0])
     return (

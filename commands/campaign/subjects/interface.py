@@ -35,7 +35,7 @@ class Subject(Protocol):
     # Complete and check a scenario.
 
     def default_workload(self) -> str:
-        """Return the workload of ``reprise run`` if the user names none."""
+        """Return the workload if the user names none; ``""`` if the client decides that."""
 
     def as_main_job(self, scenario: Scenario, chosen: Mapping[str, Any]) -> Scenario:
         """Return `scenario` with the defaults that go with `default_workload`; the fields `chosen`

@@ -30,8 +30,6 @@ from commands.campaign.systems.plan import system_with_options
 from harness.errors import UserMistake
 from harness.scenario import Scenario, workloads_in
 from harness.store import RunFolder, check_folder_name, folder_name
-from workloads.antithesis import TEST_COMMANDS
-from workloads.on_systems import ON_SYSTEMS
 
 RATE_HZ: Final = 200.0
 SIMULATED_RATE_HZ: Final = 50.0
@@ -61,8 +59,7 @@ class SystemUnderTest(Subject):
         self._name = name
 
     def default_workload(self) -> str:
-        names = ", ".join([*ON_SYSTEMS, TEST_COMMANDS])
-        raise UserMistake(f"name a workload for the system: {names}")
+        return ""
 
     def usual_size(self, world: str, hosts: int = 0) -> Mapping[str, Any]:
         nodes = load_system(self._name).nodes

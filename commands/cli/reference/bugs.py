@@ -14,6 +14,7 @@ import msgspec
 
 from commands.campaign.run.store_check import check_store
 from commands.cli.exit_codes import Exit
+from commands.cli.help_page import Group
 from commands.cli.options import jobs_option, output_options, scheduler_option, store_option
 from commands.cli.output import print_json
 from commands.cli.parameter_types import DURATION, LIST, unknown_name
@@ -29,12 +30,12 @@ if TYPE_CHECKING:
 _ROOT: Final = Path(__file__).parents[2]
 
 
-@click.group(name="bugs")
+@click.group(name="bugs", cls=Group, example="bugs list")
 def command() -> None:
     """List the seeded bugs, or measure how many of them the harness finds."""
 
 
-@command.command(name="list")
+@command.command(name="list", example="bugs list")
 @click.option("--json", is_flag=True, help="Print one line of JSON instead of a table.")
 def list_bugs(json: bool) -> int:
     """Print every seeded bug.
@@ -69,7 +70,7 @@ def list_bugs(json: bool) -> int:
     return Exit.VALID
 
 
-@command.command(name="score")
+@command.command(name="score", example="bugs score --only HZ-3")
 @click.option("--only", type=LIST, metavar="IDS", help="Search for these bugs only.")
 @click.option(
     "--budget",

@@ -52,7 +52,12 @@ _SHOWN: Final = 3
 _number_option: Final = partial(click.option, show_default=True, metavar="N")
 
 
-@click.command(name="images", cls=WorkloadCommand)
+@click.command(
+    name="images",
+    cls=WorkloadCommand,
+    example="explore images set --nodes 3 --time-limit 1",
+    common="--nodes --time-limit --bug",
+)
 @click.argument("workload", required=False)
 @_number_option(
     "--images",
@@ -97,7 +102,12 @@ def images(*, bound: int, passes: int, **values: Any) -> int:
     return exit_for(covered.valid)
 
 
-@click.command(name="crashes", cls=WorkloadCommand)
+@click.command(
+    name="crashes",
+    cls=WorkloadCommand,
+    example="explore crashes set --steps 4",
+    common="--steps --bug",
+)
 @click.argument("workload", required=False)
 @_number_option(
     "--steps",

@@ -8,9 +8,10 @@ import click
 
 from commands.campaign.run.world_errors import world_errors
 from commands.cli.exit_codes import Exit
+from commands.cli.help_page import Command
 
 
-@click.command(name="image")
+@click.command(name="image", cls=Command, example="image")
 @click.option(
     "--base",
     metavar="IMAGE",

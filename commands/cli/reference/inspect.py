@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import click
 
+from commands.cli.help_page import Command
 from harness.errors import UserMistake
 
 LINES_MAX: Final = 10
@@ -16,7 +17,7 @@ LINES_MAX: Final = 10
 TEXT_MAX: Final = 100
 
 
-@click.command(name="inspect")
+@click.command(name="inspect", cls=Command, example="inspect store/latest/nodes/n1/data")
 @click.argument("data_dir", type=click.Path(path_type=Path))
 @click.option("--json", "as_json", is_flag=True, help="Print everything as one line of JSON.")
 def command(data_dir: Path, as_json: bool) -> int:

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import click
 
+from commands.cli.help_page import Group
 from commands.cli.reference.file_owner import take_owner
 from harness.errors import UserMistake
 
@@ -46,18 +47,20 @@ key_file_option = click.option(
 )
 
 
-@click.group(name="keys")
+@click.group(name="keys", cls=Group, example="keys status --nodes n1=127.0.0.1:7000")
 def command() -> None:
     """Administer the data keys of a running cluster.
 
-    The nodes must have been started with a key-encryption key (docs/data-keys.md).
+    The nodes must have been started with a key-encryption key.
+
+    See docs/data-keys.md.
 
     Exit codes: 0 the change took effect, 1 it had no effect, 2 outcome unknown. It is safe to
     repeat a command.
     """
 
 
-@command.command()
+@command.command(example="keys status --nodes n1=127.0.0.1:7000")
 @_nodes
 def status(nodes: dict[str, tuple[str, int]]) -> int:
     """Show the data keys that each node has."""
@@ -69,7 +72,7 @@ def status(nodes: dict[str, tuple[str, int]]) -> int:
     return worst
 
 
-@command.command()
+@command.command(example="keys bootstrap --nodes n1=127.0.0.1:7000 --key-file node.key")
 @_nodes
 @key_file_option
 def bootstrap(nodes: dict[str, tuple[str, int]], key_file: Path | None) -> int:
@@ -83,7 +86,7 @@ def bootstrap(nodes: dict[str, tuple[str, int]], key_file: Path | None) -> int:
     return _change(nodes, "BootstrapEncryption", body, "data keys 1 and 2 are in use")
 
 
-@command.command()
+@command.command(example="keys rotate storage --nodes n1=127.0.0.1:7000 --key-file node.key")
 @click.argument("purpose", type=click.Choice(["storage", "raft"]))
 @_nodes
 @key_file_option
@@ -97,21 +100,21 @@ def rotate(purpose: str, nodes: dict[str, tuple[str, int]], key_file: Path | Non
     return _change(nodes, "RotateDEK", body, f"data key {key_id} is in use")
 
 
-@command.command(name="encrypt-values")
+@command.command(name="encrypt-values", example="keys encrypt-values --nodes n1=127.0.0.1:7000")
 @_nodes
 def encrypt_values(nodes: dict[str, tuple[str, int]]) -> int:
     """Store every value written from now on in an encrypted envelope. There is no way back."""
     return _change(nodes, "EnableStorageEnvelope", {}, "new values are encrypted")
 
 
-@command.command(name="encrypt-log")
+@command.command(name="encrypt-log", example="keys encrypt-log --nodes n1=127.0.0.1:7000")
 @_nodes
 def encrypt_log(nodes: dict[str, tuple[str, int]]) -> int:
     """Encrypt every log entry from now on. There is no way back."""
     return _change(nodes, "EnableRaftEnvelope", {}, "new log entries are encrypted")
 
 
-@command.command()
+@command.command(example="keys protect node.key --with transit/reprise")
 @click.argument("key_file", type=click.Path(path_type=Path))
 @click.option(
     "--with", "name", required=True, metavar="MOUNT/NAME", help="The key of the service's engine."

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import click
 
+from commands.cli.help_page import Group
 from commands.cli.reference.file_owner import take_owner
 from commands.cli.reference.keys import NodesType, key_file_option
 from harness.errors import UserMistake
@@ -23,7 +24,7 @@ _YES: Final = click.option(
 )
 
 
-@click.group(name="repair")
+@click.group(name="repair", cls=Group, example="repair set-epoch store/latest/nodes/n1/data")
 def command() -> None:
     """Repair the data folder DATA_DIR of a stopped node that cannot start.
 
@@ -32,7 +33,10 @@ def command() -> None:
     """
 
 
-@command.command(name="skip-entry")
+@command.command(
+    name="skip-entry",
+    example='repair skip-entry DATA_DIR --index 812 --reason "registered by mistake"',
+)
 @_DATA_DIR
 @click.option("--index", type=click.IntRange(min=1), required=True, help="The entry to skip.")
 @click.option("--reason", required=True, help="Why; it is kept beside the log.")
@@ -48,7 +52,7 @@ def skip_entry(data_dir: Path, index: int, reason: str, key_file: Path | None, y
     return _repair(data_dir, plan, yes=yes)
 
 
-@command.command(name="set-epoch")
+@command.command(name="set-epoch", example="repair set-epoch DATA_DIR")
 @_DATA_DIR
 @click.option(
     "--epoch",
@@ -63,7 +67,9 @@ def set_epoch(data_dir: Path, epoch: int | None, yes: bool) -> int:
     return _repair(data_dir, lambda disk: plan_epoch(disk, epoch, time.time_ns()), yes=yes)
 
 
-@command.command(name="resync-sidecar")
+@command.command(
+    name="resync-sidecar", example="repair resync-sidecar DATA_DIR --from n1=127.0.0.1:7000"
+)
 @_DATA_DIR
 @click.option(
     "--from",

@@ -79,14 +79,14 @@ def test_an_entry_gets_new_seeds_unless_one_is_named(keys: str, in_file: str, fr
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ('name = "night"', "missing required field entries"),
+        ('name = "night"', "entries: this key is missing"),
         (entry(""), "entries[0] 'one': it needs either search or run"),
         (entry('search = "set"\nworlds = ["local"]'), "a search runs in simulation"),
         (entry('search = "sett"'), "did you mean 'set'?"),
-        (entry('search = "set"\nexpect = "fine"'), "entries[0].expect: Invalid enum value 'fine'"),
+        (entry('search = "set"\nexpect = "fine"'), "entries[0].expect: 'fine' is unknown; allowed"),
         (entry('search = "set"\nbudgets = 3'), "did you mean 'budget'? allowed: accept, budget"),
         (entry('search = "set"\nscenario = { rat = 3 }'), "did you mean 'rate'?"),
-        (entry('search = "set"\nscenario = { rate = "fast" }'), "scenario: rate: Expected float"),
+        (entry('search = "set"\nscenario = { rate = "fast" }'), "scenario.rate: 'fast' is not"),
         (entry('search = "set"\nscenario = { options = { keyz = 3 } }'), "no option 'keyz'"),
         (entry('run = "set"\nscenario = { name = "bank transfers" }'), "cannot name a folder"),
         (entry(f'run = "set"\nscenario.name = "{"long" * 60}"'), "cannot name a folder"),

@@ -59,7 +59,7 @@ def test_every_operation_has_one_nemesis_and_stated_needs():
         ({"point": "eng.halt", "acton": "kill"}, "acton"),
         ({"point": "eng.hal"}, "eng.halt"),
         ({"point": "eng.halt", "action": "error"}, "kill, power or stall"),
-        ({"point": "eng.halt", "nth": "first"}, "int"),
+        ({"point": "eng.halt", "nth": "first"}, "a whole number"),
         ({}, "point"),
     ],
 )
@@ -151,8 +151,8 @@ FAULT = {"target": "one", "order": ["n1", "n2", "n3"]}
             {"duration": 3},
             "argument 'duration' is unknown; did you mean 'duration_ns'",
         ),
-        ("kill", ["n1"], {"duration_ns": "x"}, "Expected `int`"),
-        ("kill", ["n1"], {"duration_ns": -1}, ">= 0"),
+        ("kill", ["n1"], {"duration_ns": "x"}, "allowed: a whole number"),
+        ("kill", ["n1"], {"duration_ns": -1}, "number from 0"),
         ("kill", [], {"target": "one", "order": ["n1", "n1", "n2"]}, "every node once: n1, n2, n3"),
         ("start", ["n4"], {}, "target 'n4'"),
         ("partition", [], {}, "partition needs targets"),
@@ -162,7 +162,7 @@ FAULT = {"target": "one", "order": ["n1", "n2", "n3"]}
         ("arm", ["n1"], {"point": "eng.halt", "role": "king"}, "allowed: follower"),
         ("await-exit", ["n1"], {}, "await-exit takes no targets"),
         ("await-exit", [], {"timeout": 4}, "did you mean 'timeout_s'"),
-        ("await-exit", [], {"timeout_s": -4}, ">= 0"),
+        ("await-exit", [], {"timeout_s": -4}, "number from 0"),
         ("heal", ["n1"], {}, "heal takes no targets"),
         (
             "start-partition",

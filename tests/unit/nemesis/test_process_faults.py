@@ -79,10 +79,10 @@ def test_a_node_keeps_the_configuration_it_was_started_with_anew() -> None:
     ("entry", "words"),
     [
         (fault("restart-loop", "n1"), "times"),
-        (fault("restart-loop", "n1", times=0), ">= 1"),
+        (fault("restart-loop", "n1", times=0), "number from 1"),
         (fault("reconfigure", "n1", durability="never"), "never"),
         (fault("reconfigure", "n1", durabilty="data"), "did you mean 'durability'?"),
-        (fault("reconfigure", durability="data"), "missing required field"),
+        (fault("reconfigure", durability="data"), "this key is missing"),
     ],
 )
 def test_wrong_arguments_are_refused_before_the_run(entry: FaultEntry, words: str) -> None:

@@ -103,7 +103,8 @@ def test_a_value_of_a_wrong_type_is_refused_in_one_line(tmp_path: Path, key: str
     if key not in ("protocol", "login"):  # Python has no such attributes
         files += [("db.py", f"{PYTHON}    {key} = {value}") for value in ("-1", "[[1]]")]
     for name, text in files:
-        with pytest.raises(UserMistake, match=rf"^\S+{name}: {key}: .* is not allowed; .*\Z"):
+        place = f"{name}: line {len(text.splitlines())}" if name == "db.toml" else name
+        with pytest.raises(UserMistake, match=rf"^\S+{place}: {key}: .* is not allowed; .*\Z"):
             loaded(tmp_path / name, text)
 
 

@@ -56,12 +56,12 @@ def test_an_operation_that_no_node_accepted_is_sent_again(context, error):
         ([{"f": "wrte"}], "allowed: write"),
         ([{"value": 1}], "f"),
         ([{"f": "write", "delay": 1}], "delay"),
-        ({"f": "write"}, "array"),
+        ({"f": "write"}, "a list"),
     ],
 )
 def test_lists_that_make_no_sense_are_refused(raw, reported):
     """The message names the option and what is wrong with it."""
-    with pytest.raises(UserMistake, match=f"options.operations: .*{reported}"):
+    with pytest.raises(UserMistake, match=f"options.operations.*{reported}"):
         steps_from(raw, ("write",))
 
 

@@ -1,0 +1,84 @@
+"""The classes of all commands. Their help opens with an example, and has common options first."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from harness.errors import UserMistake
+from harness.manual import with_installed_pages
+
+
+class Command(click.Command):
+    """A command whose `example` has the words after ``reprise``.
+
+    `common` are the options that most users need, separated by spaces; by default all. `sibling` is
+    a command that users confuse with this one, and what it is for.
+    """
+
+    def __init__(
+        self,
+        *arguments: Any,
+        example: str = "",
+        common: str = "",
+        sibling: tuple[str, str] | None = None,
+        **settings: Any,
+    ) -> None:
+        super().__init__(*arguments, **settings)
+        self.example = example
+        self.common = common.split()
+        self.sibling = sibling
+
+    def get_help(self, ctx: click.Context) -> str:
+        return with_installed_pages(super().get_help(ctx))
+
+    def format_help_text(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        if self.example:
+            formatter.write(f"Example: reprise {self.example}\n")
+        super().format_help_text(ctx, formatter)
+        if self.sibling:
+            name, purpose = self.sibling
+            formatter.write_paragraph()
+            with formatter.indentation():
+                formatter.write_text(f"Use reprise {name} {purpose}.")
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        rows = {
+            option: row
+            for option in self.get_params(ctx)
+            if isinstance(option, click.Option) and (row := option.get_help_record(ctx))
+        }
+        if self.common:
+            by_name = {name: option for option in rows for name in option.opts}
+            with formatter.section("Common options"):
+                formatter.write_dl([rows.pop(by_name[name]) for name in self.common])
+        with formatter.section("Other options" if self.common else "Options"):
+            formatter.write_dl([*rows.values()])
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        try:
+            return super().parse_args(ctx, args)
+        except click.NoSuchOption as error:
+            self._refuse_option_of_sibling(ctx.find_root(), error.option_name)
+            raise
+
+    def _refuse_option_of_sibling(self, root: click.Context, option: str) -> None:
+        if self.sibling is None or not isinstance(root.command, click.Group):
+            return
+        name, purpose = self.sibling
+        other = root.command.get_command(root, name)
+        if other and any(option in one.opts for one in other.params):
+            raise UserMistake(
+                f"{option} is an option of {name}, not of {self.name}; use reprise {name} {purpose}"
+            )
+
+
+class Group(Command, click.Group):
+    """A command with subcommands."""
+
+    command_class = Command
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        super().format_options(ctx, formatter)
+        self.format_commands(ctx, formatter)

@@ -1,0 +1,24 @@
+"""Where the manual is. Texts name its pages as in a checkout; a package has them in its folder."""
+
+import re
+from pathlib import Path
+from typing import Final
+
+from cluster.command_name import REPRISE
+
+IN_CHECKOUT: Final = REPRISE == "./reprise"
+HOME: Final = Path(__file__).parents[1 if IN_CHECKOUT else 2]
+"""The folder that holds ``docs`` and ``examples``."""
+
+_PAGE: Final = re.compile(r"(\b[Ss]ee\s+(?:\w+ in )?|\()(docs/[\w-]+\.md)")
+"""A page follows the word "see" or a bracket. Any other such path may be a file of the user."""
+
+
+def with_installed_pages(text: str) -> str:
+    """Return `text` with the whole path of each page that it names, if Reprise is installed."""
+
+    def whole(page: re.Match[str]) -> str:
+        file = HOME / page[2]
+        return f"{page[1]}{file}" if file.is_file() else page[0]
+
+    return text if IN_CHECKOUT else _PAGE.sub(whole, text)
