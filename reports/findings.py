@@ -85,6 +85,7 @@ _SHOWN_FIELDS: Final = frozenset(
         "stays_down",
         "blocks_pass",
         "hides",
+        "unchecked",
         "never_succeeded",
         "node",
         "group",

@@ -291,5 +291,7 @@ class _Judge:
                 )
         if not self._run.is_cut_off:  # that check only decides whether the run goes on
             writes = [call_of(one) for one in self._operations if not is_read(one.argument)]
-            fields[FOLLOWED] = offending_values(breach.error, writes)
+            fields[FOLLOWED] = followed = offending_values(breach.error, writes)
+            if followed and not str(breach.error) and str(followed[0]) not in what:
+                what = _with_rule(f"{breach.words}; it fails for {followed[0]!r}", rule)
         self.evidence.append(finding(self._definition.name, _invariant(rule), what, **fields))

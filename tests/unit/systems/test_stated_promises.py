@@ -346,7 +346,10 @@ def test_finished_work_must_not_vanish_even_once(run, condition, valid, number):
     def is_done(self, found):
         assert {condition}
 """
-    assert run(body, Store("honest", Blinks)).valid is valid
+    judgement = run(body, Store("honest", Blinks))
+
+    assert judgement.valid is valid
+    assert valid or "; it fails for 700" in findings(judgement)[0]["what"]
     assert next(reads) > number
 
 
