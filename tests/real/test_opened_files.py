@@ -24,7 +24,7 @@ program.first_pid()
 Path("unrelated").read_text()
 code = program.wait()
 opened.close()
-print(json.dumps([code, opened.is_complete, opened.paths]))
+print(json.dumps([code, opened.is_complete, opened.paths, opened.doubt_about("open: EINTR")]))
 """
 
 
@@ -40,6 +40,7 @@ def test_short_opens_of_children_are_noted(tmp_path, require, is_root) -> None:
 
     output = subprocess.check_output([*user, sys.executable, "-c", HARNESS, script], cwd=tmp_path)
 
-    code, is_complete, paths = json.loads(output)
+    code, is_complete, paths, doubt = json.loads(output)
     own = {path.removeprefix(f"{tmp_path}/") for path in paths if path.startswith(f"{tmp_path}/")}
     assert (code, is_complete, own) == (-9, True, {"a b.conf", "listed"})
+    assert bool(doubt) != is_root

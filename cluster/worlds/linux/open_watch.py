@@ -16,6 +16,8 @@ import struct
 PATHS_MAX = 50_000
 INCOMPLETE = b"incomplete"
 """Stands among the paths if some were missed. A zero byte follows each."""
+HELD = b"held"
+"""Stands among them if the filter was used."""
 
 _FANOTIFY, _SECCOMP = b"f", b"s"
 _AT_FDCWD, _PATH_BYTES = -100, 4096
@@ -73,7 +75,9 @@ class OpenWatch:
         if not rights:
             return
         source, _ = struct.unpack("ii", rights[0][2])
-        if kind == _SECCOMP:  # quicker, since Linux 6.6
+        if kind == _SECCOMP:
+            self._note(HELD)
+            # This is quicker, since Linux 6.6.
             _libc.ioctl(source, ctypes.c_ulong(_SET_FLAGS), ctypes.c_ulong(_SYNC_WAKE_UP))
         handle = self._read_events if kind == _FANOTIFY else self._answer_call
         waiting = select.poll()

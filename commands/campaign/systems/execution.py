@@ -210,6 +210,8 @@ def execute_system(
     logs.store(observed.began_ns)
     plans = plans or [plan_system(scenario, tape, system, all_methods(scenario.workload))]
     finished = judge_system(plans[0], system, observed)
+    if doubt := opened.doubt_about(str(finished.results.evidence)):
+        finished.results["not_honoured"] = [*finished.results.not_honoured, doubt]
     if runs_here:
         # An installed program is no file of the project, and can change under the same version.
         programs = [shutil.which(command[0]) for command in observed.commands if command]
