@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import importlib
 import re
 from collections.abc import Iterator
@@ -239,3 +240,32 @@ def test_the_table_of_worlds_is_that_of_the_code() -> None:
         rows += f"| `{world}` | {' | '.join(cells)} |\n"
 
     assert rows in prose(ROOT / "docs/faults.md"), rows
+
+
+def strings_of(source: str) -> Iterator[str]:
+    """The string literals of a module, without its docstrings."""
+    nodes = list(ast.walk(ast.parse(source)))
+    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    for node in nodes:
+        if isinstance(node, ast.Constant) and node not in docstrings:
+            yield str(node.value)
+
+
+def test_the_source_has_each_message_of_the_troubleshooting_page() -> None:
+    """One module has all parts of a message in its strings; `...` separates the parts."""
+    cells = re.findall(r"(?m)^\| (`.*?) \|", prose(ROOT / "docs/troubleshooting.md"))
+    messages = re.findall(r"`(.*?)`", " ".join(cells))
+    files = files_below(("cluster", "commands", "harness", "reports", "workloads"))
+    sources = [file.read_text(encoding="utf-8") for file in files if file.suffix == ".py"]
+
+    def has(source: str, message: str) -> bool:
+        parts = message.split(" ... ")
+        # Parsing every module would take seconds. A line break in the source may split one half.
+        halves = message[: len(message) // 2], message[len(message) // 2 :]
+        if not any(all(part.strip() in source for part in half.split(".")) for half in halves):
+            return False
+        strings = "\n".join(strings_of(source))
+        return all(part in strings for part in parts)
+
+    assert messages
+    assert [one for one in messages if not any(has(source, one) for source in sources)] == []
