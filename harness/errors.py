@@ -23,13 +23,6 @@ class SystemFailed(UserMistake):
     """The user's system or client went wrong after nodes were started, so their logs are kept."""
 
 
-class NothingSmaller(UserMistake):
-    """Shrinking has ended without a smaller run. Nobody is at fault, so the exit code is 2.
-
-    It is a `UserMistake` for callers that handle it like a run with nothing to shrink.
-    """
-
-
 class GeneratorFailed(HarnessError):
     """A generator raised an exception or returned something that is not an operation.
 

@@ -22,7 +22,7 @@ from commands.cli.exit_codes import MEANINGS, Exit
 from commands.cli.help_page import Group
 from commands.cli.parameter_types import unknown_name
 from commands.cli.terminal import guarded_streams
-from harness.errors import NothingSmaller, RunFailed, UserMistake
+from harness.errors import RunFailed, UserMistake
 from harness.history.shown import short_lines
 from harness.manual import IN_CHECKOUT, with_installed_pages
 from harness.version import VERSION
@@ -124,8 +124,6 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
         )
         if sys.stdout is not None:
             sys.stdout.flush()
-    except NothingSmaller as outcome:
-        return _fail(str(outcome), Exit.UNKNOWN)
     except UserMistake as mistake:
         return _fail(str(mistake), Exit.MISTAKE)
     except click.exceptions.NoArgsIsHelpError as bare:

@@ -13,7 +13,7 @@ from commands.cli.accepting import with_accepted, write_accepted
 from commands.cli.call_arguments import checked_scenario
 from commands.cli.exit_codes import Exit
 from harness.checkers.checker import Verdict
-from harness.errors import NothingSmaller, RunFailed, UserMistake, allowed_names
+from harness.errors import RunFailed, UserMistake, allowed_names
 from harness.store import Store, open_run
 from reports.results.run_data import Result, load
 from reprise_child import Answer, call
@@ -117,12 +117,7 @@ def _in_child(command: str, **given: Any) -> Answer:
 
 def _answered(answer: Answer) -> Answer:
     if not answer.data:
-        # Only a shrink that has found nothing smaller is unknown and has no results.
-        errors: dict[int, type[UserMistake]] = {
-            Exit.MISTAKE: UserMistake,
-            Exit.UNKNOWN: NothingSmaller,
-        }
-        raise errors.get(answer.exit_code, RunFailed)(answer.text)
+        raise (UserMistake if answer.exit_code == Exit.MISTAKE else RunFailed)(answer.text)
     return answer
 
 

@@ -46,8 +46,8 @@ def command(
     \b
     The exit code says whether shrinking worked, not whether the run is valid:
       0    the smaller run fails reliably
-      2    it does not, or nothing smaller was found (in real time)
-      254  there is nothing to shrink
+      2    it does not (in real time)
+      254  there is nothing to shrink, or nothing smaller was found
       255  its replays differ (in simulation)
     """  # noqa: D301 - click needs the backspace itself
     from commands.campaign.subjects.catalogue import subject_of_run

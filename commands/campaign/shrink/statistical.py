@@ -27,7 +27,7 @@ from commands.campaign.shrink.regression_test import write_test
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.shrink.wording import needed_lines
 from commands.campaign.systems.repeats import Failure, Repeater, Repetition
-from harness.errors import NothingSmaller
+from harness.errors import UserMistake
 from harness.history.operation import NEMESIS
 from harness.records.shrunk import FailureRate, shrunk_run
 from harness.scenario import Known, Scenario, load_scenario
@@ -212,7 +212,7 @@ def shrink_system(
     summary.
 
     An earlier result is shrunk further. `progress(tried, words)` is called after every run. Raises
-    NothingSmaller if there is no result.
+    UserMistake if there is no result.
     """
     folder = shrunk_run(failure.run, failure.cause)
     found = [failure.scenario]
@@ -223,7 +223,7 @@ def shrink_system(
         shrinking = _Shrinking(repeats.run, found, budget_s, progress, clock)
         result = shrinking.shrink(folder, cut_scenario(failure.scenario, clue))
     if result is None:
-        raise NothingSmaller(
+        raise UserMistake(
             _why_nothing(shrinking, folder if folder.results.exists() else failure.run)
         )
     scenario, failed, runs = result

@@ -13,7 +13,7 @@ import pytest
 
 from commands.cli import error_handling, main
 from commands.cli.exit_codes import Exit, exit_for
-from harness.errors import NothingSmaller, UserMistake
+from harness.errors import UserMistake
 
 
 @pytest.fixture
@@ -157,8 +157,3 @@ def test_verdicts_have_exit_codes() -> None:
     assert [exit_for(True), exit_for(False), exit_for("unknown")] == [0, 1, 2]
     with pytest.raises(KeyError):
         exit_for("perhaps")
-
-
-def test_shrinking_in_vain_is_no_mistake_of_the_user(ending: Any) -> None:
-    """Nothing was proved, as when the smaller run fails only now and then."""
-    assert ending(NothingSmaller("nothing smaller fails reliably")) == 2
