@@ -1,8 +1,9 @@
 """Make the pictures of the manual. It needs Chromium, and for the night also git and cc.
 
-    python benchmarks/report_picture.py [report | night]
+    python benchmarks/report_picture.py [story | report | night]
 
-docs/report.png has the verdict and the timeline of the README's failing run. docs/night.png has the
+docs/story.png has the story of an order that an example shop loses; it needs Redis.
+docs/report.png has the verdict and the timeline of docs/replay-bug.md. docs/night.png has the
 list of causes after four short nights of a small server, whose planted bugs come and go. What the
 nights find depends on their seeds and on the load of the machine, so look at the result.
 """
@@ -16,6 +17,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from application_bugs import BUGS, copy_with
 from PIL import Image
 
 ROOT = Path(__file__).parents[1]
@@ -99,7 +101,7 @@ def picture_of_night(folder: Path) -> None:
 
 
 def picture_of_report(folder: Path) -> None:
-    """Run the README's example in `folder`, and save parts of its page."""
+    """Run the example of docs/replay-bug.md in `folder`, and save parts of its page."""
     main(["run", "registry", "--compat", "original", "--seed", "1", "--store", str(folder)])
     # Outside the store, the page does not put the temporary folder into its commands.
     report = Path(shutil.copy(folder / "latest" / "report.html", folder))
@@ -115,8 +117,22 @@ def picture_of_report(folder: Path) -> None:
     save(picture, "report.png")
 
 
+def picture_of_story(folder: Path) -> None:
+    """Search the shop that acknowledges too early, and save its page down to the first finding."""
+    system = copy_with("rq_on_redis", BUGS["rq_on_redis"]["early-ack"], folder / "shop")
+    where = [f"--system={system}", "--world=sim", f"--store={folder / 'store'}"]
+    main(["search", *where, "--seed=570000", "--jobs=1", "--budget=5m"])
+    report = Path(shutil.copy(folder / "store" / "latest" / "report.html", folder))
+    with open_browser() as browser:
+        page = browser.page(report, width=WIDTH)
+        bottom = page.evaluate("document.querySelector('article').getBoundingClientRect().bottom")
+        page.screenshot(folder / "page.png")
+    whole = Image.open(folder / "page.png").convert("RGB")
+    save(whole.crop((0, 0, WIDTH, round(bottom) + 12)), "story.png")
+
+
 if __name__ == "__main__":
-    pictures = {"report": picture_of_report, "night": picture_of_night}
+    pictures = {"story": picture_of_story, "report": picture_of_report, "night": picture_of_night}
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("only", nargs="?", choices=pictures, help="make only this picture")
     only = parser.parse_args().only

@@ -183,9 +183,9 @@ def test_links_lead_to_files_and_headings() -> None:
     assert broken == []
 
 
-@pytest.mark.parametrize("index", ["README.md", "docs/README.md"])
-def test_every_page_is_in_the_index(index: str) -> None:
-    """Both lists lead to each page."""
+def test_every_page_is_in_the_index() -> None:
+    """The front page links to that."""
+    index = "docs/README.md"
     pages = {page.resolve() for page in ROOT.glob("docs/*.md")}
     listed = {file for file, anchor in links(ROOT / index) if not anchor}
 

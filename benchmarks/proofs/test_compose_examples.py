@@ -75,7 +75,7 @@ def test_the_stack_is_valid_unless_its_job_is_not_idempotent(reprise, world):
 
 
 def test_a_search_of_a_compose_file_finds_the_control(reprise, tmp_path):
-    """This is the command of the README."""
+    """This is the command of docs/compose.md."""
     shutil.copytree(EXAMPLES / "etcd", tmp_path, dirs_exist_ok=True)
 
     said = reprise("search", "--system", "./compose.yaml", "--jobs", "1", DATA="/scratch")

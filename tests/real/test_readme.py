@@ -11,12 +11,13 @@ from commands.cli import main, run
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-README = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
+ROOT = Path(__file__).parents[2]
 
 
-def shown_after(command: str) -> str:
-    """The output that the README shows below a command."""
-    match = re.search(rf"(?ms)^\$ \./reprise {command}(?: +#[^\n]*)?\n(.*?)^(?:\$|```)", README)
+def shown_after(command: str, page: str = "README.md") -> str:
+    """The output that a page shows below a command."""
+    text = (ROOT / page).read_text(encoding="utf-8")
+    match = re.search(rf"(?ms)^\$ \./reprise {command}(?: +#[^\n]*)?\n(.*?)^(?:\$|```)", text)
     assert match is not None
     return match[1]
 
@@ -50,6 +51,6 @@ def test_the_public_bug_is_found_as_shown(
         return re.sub(r"[\d.]+ s\b|\d{8}T[\d.]+Z(-\d+)?|\.\.\.|\S*reprise(?= )", "", text)
 
     assert steady(capsys.readouterr().out.replace(f"{tmp_path}/", "")) == steady(
-        shown_after(command)
+        shown_after(command, "docs/replay-bug.md")
     )
     assert code == 1
