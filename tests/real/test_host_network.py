@@ -15,7 +15,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing
 from itertools import pairwise, permutations
 from pathlib import Path
 
@@ -23,8 +23,10 @@ import pytest
 from namespace_lab import CLIENT, NamespaceLab, run
 
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.linux.programs import LocalRunner
 from cluster.worlds.linux.repair_journal import ChangeLog, repair
 from cluster.worlds.network.faults import HostNetwork, NodeInterface
+from cluster.worlds.network.links_rates import has_netem
 from cluster.worlds.world import LinkFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -138,7 +140,7 @@ def test_delay_holds_each_packet_as_long(lab: NamespaceLab, network: HostNetwork
 
 def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: HostNetwork) -> None:
     """Of 500 packets about a tenth is lost, a tenth comes twice, many overtake; the daemon counted
-    the same.
+    the same, unless netem has done it.
     """
     before = network.packets()
     fault = LinkFault(delay_ns=5 * MS, jitter_ns=20 * MS, loss=0.1, duplication=0.1)
@@ -146,11 +148,40 @@ def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: Host
     came = [number for number, _ in lab.arrivals("n1", "n2", packets=500, wait_s=1.0)]
     counts = network.packets()
 
-    assert 500 - len(set(came)) == counts.lost - before.lost
-    assert len(came) - len(set(came)) == counts.doubled - before.doubled
-    assert 20 <= counts.lost - before.lost <= 85
-    assert 20 <= counts.doubled - before.doubled <= 85
+    lost, doubled = 500 - len(set(came)), len(came) - len(set(came))
+    counted = (counts.lost - before.lost, counts.doubled - before.doubled)
+    assert counted == ((0, 0) if has_netem(LocalRunner()) else (lost, doubled))
+    assert 20 <= lost <= 85
+    assert 20 <= doubled <= 85
     assert sum(first > second for first, second in pairwise(came)) > 50
+
+
+def test_packets_are_held_without_br_netfilter(
+    lab: NamespaceLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each sender then has its own queue, which follows it through a restart and leaves no rule."""
+    monkeypatch.setattr("cluster.worlds.network.faults.has_netem", lambda _run: False)
+    with ExitStack() as undo:
+        lab.switch_br_netfilter(on=False)
+        undo.callback(lab.switch_br_netfilter, on=True)
+        changes = ChangeLog(tmp_path, "run")
+        network = HostNetwork(lab.places, label="each", namespace=lab.hub, changes=changes, seed=1)
+        undo.callback(network.close)
+        network.degrade([("n1", "n2")], LinkFault(delay_ns=100 * MS, duplication=1.0))
+        came = lab.arrivals("n1", "n2", packets=3, wait_s=0.6)
+        assert sorted(number for number, _ in came) == [0, 0, 1, 1, 2, 2]
+        assert min(seconds for _, seconds in came) >= 0.1
+        assert lab.passes("n2", "n1") == lab.passes("n1", "n3") == 3
+
+        network.move("n1", NodeInterface(address=lab.addresses["n1"], namespace=""))
+        network.move("n1", lab.places["n1"])
+        assert lab.passes("n1", "n2", wait_s=0.6) == 6
+        network.heal()
+        assert lab.passes("n1", "n2") == 3
+
+    assert network.packets().doubled == 6
+    rules = run("nsenter", f"--net={lab.places['n1'].namespace}", "iptables-save")
+    assert "REPRISE-each" not in rules
 
 
 def test_bandwidth_is_held_down_for_one_peer(lab: NamespaceLab, network: HostNetwork) -> None:

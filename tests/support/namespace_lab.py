@@ -55,9 +55,14 @@ class NamespaceLab:
             run("ip", "-n", hub, "link", "set", port, "master", "br0", "up")
             run("ip", "-n", own, "address", "add", f"{address}/24", "dev", "eth0")
             run("ip", "-n", own, "link", "set", "eth0", "up")
-        switch = "/proc/sys/net/bridge/bridge-nf-call-iptables"
-        run("nsenter", f"--net={self.hub}", "sh", "-c", f"echo 1 > {switch}")
+        self.switch_br_netfilter(on=True)
         return self
+
+    def switch_br_netfilter(self, *, on: bool) -> None:
+        """Let iptables see the lab's bridge or not, if the module is loaded."""
+        switch = Path("/proc/sys/net/bridge/bridge-nf-call-iptables")
+        if switch.exists():
+            run("nsenter", f"--net={self.hub}", "sh", "-c", f"echo {on:d} > {switch}")
 
     def __exit__(self, *_: object) -> None:
         for name in [*self.addresses, "hub"]:

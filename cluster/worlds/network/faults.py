@@ -20,9 +20,10 @@ from cluster.worlds.linux.repair_journal import Change, ChangeLog
 from cluster.worlds.network.links import Drops, Matrix
 from cluster.worlds.network.links_rates import has_netem, is_held, overtakable, shape, uses_netem
 from cluster.worlds.network.links_table import LinksTable
-from cluster.worlds.network.packet_queue import PacketQueue
+from cluster.worlds.network.packet_queue import PacketQueue, iptables_sees_bridges
 from cluster.worlds.network.packet_queue_daemon import Counts
 from cluster.worlds.network.replies import count_replies, has_replied
+from cluster.worlds.network.sender_queues import SenderQueues
 from cluster.worlds.network.silence import Silence
 from cluster.worlds.world import LinkFault
 
@@ -68,7 +69,11 @@ class HostNetwork:
         self._namespace = namespace
         self._table = LinksTable(f"reprise_{label}", LocalRunner(namespace))
         self._table_change = self._table.change(namespace)
-        self._queue = PacketQueue(label, namespace, changes, seed=seed, bridge=bridge)
+        self._queue = (
+            PacketQueue(label, namespace, changes, seed=seed, bridge=bridge)
+            if iptables_sees_bridges(namespace)
+            else SenderQueues(label, self._namespaces, changes, seed=seed)
+        )
         self._netem = has_netem(LocalRunner())
         self._cut: tuple[Link, ...] = ()
         self._shut: tuple[str, ...] = ()
@@ -109,6 +114,7 @@ class HostNetwork:
             self._apply_table()
         self._shaped.pop(node, None)
         if self._faults:
+            self._apply_queue()
             self._apply_rates()
 
     def heal(self) -> None:
@@ -208,6 +214,9 @@ class HostNetwork:
                 if is_held(fault) and not self._uses_netem(node)
             }
         )
+
+    def _namespaces(self) -> dict[str, str]:
+        return {place.address: place.namespace for place in self._nodes.values()}
 
     def _sent_by(self, node: str) -> dict[str, LinkFault]:
         """Return the faults of what `node` sends: address of the peer -> fault."""

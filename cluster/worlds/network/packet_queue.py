@@ -3,8 +3,8 @@
 A chain in iptables' mangle table has one rule for each bad link; it is replaced in one transaction,
 and other packets never leave the kernel. It is called from ``FORWARD`` if the nodes are joined by a
 bridge of this host, or from ``OUTPUT`` if a node runs on this host itself. A bridge passes frames
-to iptables only if br_netfilter is on (dockerd does that), so this is checked first. With netem
-`links_rates` does all this.
+to iptables only if br_netfilter is on; without it `sender_queues` has a queue at each node. With
+netem `links_rates` does all this.
 """
 
 from __future__ import annotations
@@ -29,7 +29,15 @@ _BRIDGE_SWITCH = "/proc/sys/net/bridge/bridge-nf-call-iptables"
 _END_S = 5.0
 
 AddressLink = tuple[str, str]
-Hook = Literal["FORWARD", "OUTPUT"]
+Hook = Literal["FORWARD", "OUTPUT", "POSTROUTING"]
+
+
+def iptables_sees_bridges(namespace: str) -> bool:
+    """Return whether br_netfilter is loaded, and switched on in this network namespace."""
+    try:
+        return LocalRunner(namespace)(["cat", _BRIDGE_SWITCH]).strip() == "1"
+    except WorldFailed:
+        return False
 
 
 class PacketQueue:
@@ -103,11 +111,6 @@ class PacketQueue:
                 _end(daemon)
 
     def _start(self) -> None:
-        if self._hook == "FORWARD" and self._here(["cat", _BRIDGE_SWITCH]).strip() != "1":
-            raise WorldFailed(
-                f"{_BRIDGE_SWITCH} is 0, so iptables does not see packets on bridges; "
-                "write 1 to it, or start dockerd"
-            )
         self._here(["iptables-save", "-t", "mangle"])  # without it nothing could be undone
         words = [
             *elevation(),
