@@ -25,6 +25,8 @@ _WATCHED, _HIT, _CONTROL = (848 + 8 * number for number in (0, 6, 7))
 """Places of the debug registers 0, 6 and 7 in ``struct user``."""
 _ANY_USE_OF_4_BYTES = 0xF0001
 _VECTOR_REGISTERS, _VECTOR_BYTES = 0x202, 16384
+_X87_AND_SSE_REGISTERS = 2
+"""All that a processor without XSAVE has."""
 _NOT_STEPPED = (b"\x0f\x05", b"\xcd", b"\xcc", b"\x9c")
 """syscall and int, which change more than memory; int3 and pushf, which stepping would confuse."""
 _ADDS = re.compile(rb"\xf0?([\x40-\x4f]?)(\x01|[\x81\x83\xff][\x00-\x07\x40-\x47\x80-\x87])")
@@ -179,7 +181,8 @@ def _vector_registers(thread: Thread) -> bytes:
     """Return those of x87, SSE and AVX, in which a loop may count too."""
     saved = ctypes.create_string_buffer(_VECTOR_BYTES)
     place = (ctypes.c_long * 2)(ctypes.addressof(saved), _VECTOR_BYTES)
-    thread.request(_GET_REGISTER_SET, _VECTOR_REGISTERS, place)
+    if abi.ptrace(_GET_REGISTER_SET, thread.tid, _VECTOR_REGISTERS, place):
+        thread.request(_GET_REGISTER_SET, _X87_AND_SSE_REGISTERS, place)
     return saved.raw
 
 
