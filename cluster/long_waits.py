@@ -16,10 +16,15 @@ def name_no_waits() -> None:
     _is_simulated.set()
 
 
+def is_simulated() -> bool:
+    """Return whether the waits of this process are in virtual time."""
+    return _is_simulated.is_set()
+
+
 @contextmanager
 def named_wait(what: str | Callable[[], str]) -> Iterator[None]:
     """Say `what` the block waits for if it lasts `LONG_S`. The text is not masked."""
-    if _is_simulated.is_set():
+    if is_simulated():
         yield
         return
 

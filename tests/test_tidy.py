@@ -59,6 +59,7 @@ EDGES = {
     "cluster/worlds/linux/guard.py": "starts a process",
     "cluster/worlds/linux/limits.py": "limits of real processes and disks",
     "cluster/worlds/linux/linux_calls.py": "system calls",
+    "cluster/worlds/linux/machine_speed.py": "measures the real processor",
     "cluster/worlds/linux/orphans.py": "ends real processes",
     "cluster/worlds/network/packet_queue.py": "starts the daemon that holds packets",
     "cluster/worlds/network/packet_queue_daemon.py": "packets of the kernel, in real time",

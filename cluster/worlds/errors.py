@@ -41,3 +41,8 @@ def unknown_exit(what: str) -> WorldFailed:
         f"Docker did not say in time how {what} has ended; "
         "see whether `docker info` works, or use fewer --jobs"
     )
+
+
+def how_to_wait_longer(timeout_s: float) -> str:
+    """Return the advice after a start has taken more than `timeout_s`."""
+    return f"if it only needs longer, give -o ready_timeout_s={2 * timeout_s:g}"

@@ -12,7 +12,7 @@ from cluster.systems.compose.left_out import how_to_leave_out
 from cluster.systems.refused_logins import LOGIN_REFUSED
 from cluster.systems.services import has_client
 from cluster.systems.system import System
-from cluster.worlds.errors import WorldFailed
+from cluster.worlds.errors import WorldFailed, how_to_wait_longer
 from cluster.worlds.linux.entering import has_many_users
 from cluster.worlds.log_excerpt import quoted_log
 from cluster.worlds.system import readiness
@@ -34,8 +34,7 @@ _ONE_USER = (
 
 def first_start_s(system: System) -> float:
     """Return how long each wait of the first start may take."""
-    is_stated = system.ready_timeout_s != System.ready_timeout_s
-    return system.ready_timeout_s if is_stated else FIRST_START_S
+    return readiness.start_timeout_s(system, FIRST_START_S)
 
 
 class FirstStart:
@@ -87,8 +86,9 @@ class FirstStart:
                 if time.monotonic() > end_s:
                     name = asked[0][0]
                     raise WorldFailed(
-                        f"{name} was not ready after {self._timeout_s:g} s ({reasons[0]})"
-                        f"{self._advice(name)}. " + quoted_log(self._slots[name].host.log)
+                        f"{name} was not ready after {self._timeout_s:g} s ({reasons[0]}); "
+                        f"{how_to_wait_longer(self._timeout_s)}{self._advice(name)}. "
+                        + quoted_log(self._slots[name].host.log)
                     )
                 await asyncio.sleep(readiness.READY_INTERVAL_S)
 

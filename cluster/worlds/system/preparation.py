@@ -10,6 +10,7 @@ from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import make_services
 from cluster.systems.system import Node, Service, System
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.hosts import SystemHost, SystemHosts
 from cluster.worlds.system.node import NodeSlot
@@ -51,7 +52,8 @@ def _run(
 ) -> None:
     note_command(system, command)
     words = hosts.command(command, service.install)
-    host.run(words, user=service.user, timeout_s=PREPARE_TIMEOUT_S)
+    timeout_s = max(PREPARE_TIMEOUT_S * slowness(), system.ready_timeout_s)
+    host.run(words, user=service.user, timeout_s=timeout_s)
 
 
 async def prepare(slot: NodeSlot, thread: CallThread) -> None:

@@ -11,8 +11,9 @@ from cluster.long_waits import named_wait
 from cluster.systems.services import has_client, is_worker
 from cluster.systems.system import System
 from cluster.trace import Event, Fault
-from cluster.worlds.errors import SystemMistake, WorldFailed
+from cluster.worlds.errors import SystemMistake, WorldFailed, how_to_wait_longer
 from cluster.worlds.linux.left_running import LEFT_RUNNING
+from cluster.worlds.linux.machine_speed import overload, slowness
 from cluster.worlds.log_excerpt import log_excerpt, quoted_log
 from cluster.worlds.log_tail import log_tail
 from cluster.worlds.system.calls import CallThread, call
@@ -29,8 +30,18 @@ READY_INTERVAL_S = 0.05
 READY_TIMEOUT_S = 3.0
 """How long one ready check may take, unless an operation may take longer."""
 _HEALTH_INTERVAL_MAX_S = 0.5
-_LOAD_OF_A_CORE, _SLOWER_MAX = 3.0, 8.0
 _TCP_WAIT_MAX_NS = 120_000_000_000
+
+
+def start_timeout_s(system: System, default_s: float = System.ready_timeout_s) -> float:
+    """Return how long a start may take on this machine; `default_s` if the system does not say.
+
+    An option holds as it is given. What a system's file states is meant for a usual machine.
+    """
+    if "ready_timeout_s" in vars(system):
+        return system.ready_timeout_s
+    is_stated = system.ready_timeout_s != System.ready_timeout_s
+    return (system.ready_timeout_s if is_stated else default_s) * slowness()
 
 
 def grace_ns(limit_ns: int, load_per_core: float, trace: Iterable[Event]) -> int:
@@ -45,9 +56,8 @@ def grace_ns(limit_ns: int, load_per_core: float, trace: Iterable[Event]) -> int
             cut_ns = event.at_ns
         elif isinstance(event, Fault) and event.action == "heal" and cut_ns is not None:
             longest_ns, cut_ns = max(longest_ns, event.at_ns - cut_ns), None
-    slower = min(_SLOWER_MAX, max(1.0, load_per_core / _LOAD_OF_A_CORE))
     silent_ns = max(0, min(longest_ns, _TCP_WAIT_MAX_NS) - limit_ns // 2)
-    return round((slower - 1) * limit_ns) + silent_ns
+    return round((overload(load_per_core) - 1) * limit_ns) + silent_ns
 
 
 async def not_ready(system: System, slots: Sequence[NodeSlot]) -> dict[str, str]:
@@ -76,7 +86,7 @@ async def _why_not_ready(system: System, slot: NodeSlot) -> str:
         return "it has only just started"
     thread = CallThread()
     try:
-        async with asyncio.timeout(max(READY_TIMEOUT_S, system.timeout_s)):
+        async with asyncio.timeout(max(READY_TIMEOUT_S * slowness(), system.timeout_s)):
             served = await call(thread, slot.service.ready, slot.node)
     except ImportError as error:
         raise WorldFailed(f"the ready check cannot run: {error}") from error
@@ -105,7 +115,7 @@ async def why_unhealthy(slot: NodeSlot) -> str:
     output = slot.host.log.with_name("health.log")
     output.write_bytes(b"")
     try:
-        async with asyncio.timeout(max(READY_TIMEOUT_S, health.timeout_s)):
+        async with asyncio.timeout(max(READY_TIMEOUT_S * slowness(), health.timeout_s)):
             code = await slot.host.execute(health.command, output=output)
     except TimeoutError:
         return "its health check does not end"
@@ -121,7 +131,7 @@ async def try_hook(system: System, hook: Callable[..., Any], *arguments: Any) ->
     """Call a method of `system`, for at most as long as a start may take; return its error."""
     thread = CallThread()
     try:
-        async with asyncio.timeout(system.ready_timeout_s):
+        async with asyncio.timeout(start_timeout_s(system)):
             await call(thread, hook, *arguments)
     except Exception as error:  # noqa: BLE001 - it is tried again
         return " ".join(str(error).split()) or type(error).__name__
@@ -144,7 +154,7 @@ async def after_start(system: System, slot: NodeSlot) -> None:
 
 async def await_first_start(system: System, slots: Sequence[NodeSlot]) -> None:
     """Wait until all of `slots` are ready. Raises WorldFailed with the log of one that is not."""
-    end_s = time.monotonic() + system.ready_timeout_s
+    began_s = time.monotonic()
     missing = {slot.node.name: "" for slot in slots}
     with named_wait(lambda: f"the first start of {', '.join(missing)}"):
         while missing := await not_ready(system, slots):
@@ -158,11 +168,12 @@ async def await_first_start(system: System, slots: Sequence[NodeSlot]) -> None:
                         f"{slot.node.name} ended with exit code {slot.exit_code} "
                         "before it was ready. " + quoted_log(slot.host.log)
                     )
-            if time.monotonic() > end_s:
+            timeout_s = start_timeout_s(system)  # the start itself may overload the machine
+            if time.monotonic() > began_s + timeout_s:
                 name = waiting[0].node.name
                 raise WorldFailed(
-                    f"{name} was not ready after {system.ready_timeout_s:g} s ({missing[name]}). "
-                    + quoted_log(waiting[0].host.log)
+                    f"{name} was not ready after {timeout_s:g} s ({missing[name]}); "
+                    f"{how_to_wait_longer(timeout_s)}. " + quoted_log(waiting[0].host.log)
                 )
             await asyncio.sleep(READY_INTERVAL_S)
 

@@ -8,7 +8,6 @@ faults are in `processes`, `faults` and `members`, repairs in `recovery`.
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from contextlib import closing
@@ -29,7 +28,8 @@ from cluster.systems.services import client_nodes, methods_of_stores, services_o
 from cluster.systems.system import System, changes_members
 from cluster.trace import Fault, Stopped
 from cluster.worlds.assertion_writes import Write
-from cluster.worlds.errors import WorldFailed, unknown_exit
+from cluster.worlds.errors import WorldFailed, how_to_wait_longer, unknown_exit
+from cluster.worlds.linux.machine_speed import load_per_core, processor_slowness
 from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.real_time.event_loop import ending_nodes
 from cluster.worlds.run_signals import RunSignals
@@ -276,8 +276,8 @@ class SystemWorld(Recovery):
         repairs_ns = max(0, self.repairs_ended_ns() - self.awaited_since_ns)
         if self.system.recovery_timeout_s is not None:
             return repairs_ns
-        load_per_core = os.getloadavg()[0] / (os.cpu_count() or 1)
-        return repairs_ns + readiness.grace_ns(limit_ns, load_per_core, self._trace)
+        slow_ns = (processor_slowness() - 1) * limit_ns
+        return repairs_ns + slow_ns + readiness.grace_ns(limit_ns, load_per_core(), self._trace)
 
     def give_up(self, nodes: Iterable[str]) -> None:
         for node in nodes:
@@ -371,8 +371,9 @@ class SystemWorld(Recovery):
 
     async def _client_methods(self, service: str) -> frozenset[str]:
         thread = CallThread()
+        timeout_s = readiness.start_timeout_s(self.system)
         try:
-            async with asyncio.timeout(self.system.ready_timeout_s):
+            async with asyncio.timeout(timeout_s):
                 client = await self._any_client(service, thread)
                 for name in ("aclose", "close"):
                     if hasattr(client, name):
@@ -382,8 +383,9 @@ class SystemWorld(Recovery):
             text = f"the system's client cannot be made: {type(error).__name__}: {error}"
             if isinstance(error, TimeoutError) and not str(error):
                 text = (
-                    f"the system's client was not ready after {self.system.ready_timeout_s:g} s; a "
-                    "client program must name its methods in a whole line, and flush its output"
+                    f"the system's client was not ready after {timeout_s:g} s; a "
+                    "client program must name its methods in a whole line, and flush its output; "
+                    + how_to_wait_longer(timeout_s)
                 )
             raise WorldFailed(text) from error
         finally:

@@ -20,6 +20,7 @@ from typing import Final
 import msgspec
 
 from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.linux.orphans import adopt_orphans, children, kill_children
 from cluster.worlds.platforms import linux_obstacle
 from commands.campaign.run.cleanup import clean_up_killed_runs
@@ -27,6 +28,7 @@ from harness.errors import HarnessError
 
 GRACE_S = 10.0
 """How long a worker may take to undo its work after SIGTERM."""
+_TIMEOUT_S: Final = 60.0
 _SIDE_BY_SIDE_MAX: Final = 4
 _INTERRUPTS: Final = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
 _FORK: Final = multiprocessing.get_context("fork")
@@ -37,7 +39,8 @@ class Probe(msgspec.Struct, frozen=True):
 
     call: Callable[[Path], str]
     """Gets an empty folder. Returns what works, or raises WorldFailed."""
-    timeout_s: float = 60.0
+    timeout_s: float | None = None
+    """None: by the machine's speed."""
 
 
 class Outcome(msgspec.Struct, frozen=True):
@@ -54,9 +57,10 @@ def run_probes(probes: Mapping[str, Probe]) -> dict[str, Outcome]:
     running: dict[Connection, str] = {}
     supervisors: list[BaseProcess] = []
     outcomes = {}
+    side_by_side = max(1, _SIDE_BY_SIDE_MAX // slowness())  # their short runs must not starve
     try:
         while waiting or running:
-            while waiting and len(running) < _SIDE_BY_SIDE_MAX:
+            while waiting and len(running) < side_by_side:
                 name = waiting.pop(0)
                 ours, theirs = _FORK.Pipe()
                 running[ours] = name
@@ -113,10 +117,11 @@ def _watch_worker(probe: Probe, folder: Path, command: Connection) -> Outcome:
     worker = _FORK.Process(target=_work, args=(probe, folder, theirs))
     worker.start()
     theirs.close()
-    if ours in wait([ours, command], probe.timeout_s):
+    timeout_s = probe.timeout_s or _TIMEOUT_S * slowness()
+    if ours in wait([ours, command], timeout_s):
         outcome = _receive(ours)
     else:
-        outcome = Outcome(False, f"the probe has not ended within {probe.timeout_s:g} s")
+        outcome = Outcome(False, f"the probe has not ended within {timeout_s:g} s")
         worker.terminate()
         worker.join(GRACE_S)
     if not is_linux:

@@ -21,7 +21,7 @@ from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.disks.recording.operations import Recording
 from cluster.worlds.disks.recording.outside import OutsideRecorder, with_outputs
 from cluster.worlds.disks.recording.stacks import python_environment
-from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.errors import WorldFailed, WorldMissing, how_to_wait_longer
 from cluster.worlds.hosts.namespaces.host import IsolatedHost
 from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.log_tail import failure_in, log_tail
@@ -29,6 +29,7 @@ from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
 from cluster.worlds.system.programs import command_of, find_program
+from cluster.worlds.system.readiness import start_timeout_s
 from commands.campaign.explore.symptom import Symptom, shortened
 from harness.errors import UserMistake
 
@@ -112,7 +113,7 @@ class SingleNode:
                 self._host.before_start = None
                 await self._host.kill()
                 recording = recorder.finish()  # its error explains all others
-        self._start_s, self._limit_s = start_s / TRACED, TRACED * self._system.ready_timeout_s
+        self._start_s, self._limit_s = start_s / TRACED, TRACED * start_timeout_s(self._system)
         outputs = [(at_ns, f"acknowledged {number}") for at_ns, number in self._acknowledged]
         return Recorded(with_outputs(recording, outputs), ready_ns, start_s)
 
@@ -206,9 +207,11 @@ class SingleNode:
         """Start a node that has had no crash; return how long that took."""
         self._start(tracebacks)
         began_s = time.monotonic()
-        limit_s = self._system.ready_timeout_s * (TRACED if tracebacks else 1)
+        limit_s = start_timeout_s(self._system) * (TRACED if tracebacks else 1)
         if problem := await self._until_ready(limit_s):
             name = self._system.name or type(self._system).__name__
+            if time.monotonic() > began_s + limit_s:
+                problem += f"; {how_to_wait_longer(start_timeout_s(self._system))}"
             problem = _with_log(problem, self._failure()[0])
             raise start_failure(name, self._system.nodes, problem, log_excerpt(self._host.log))
         return time.monotonic() - began_s

@@ -10,6 +10,7 @@ from typing import Any
 
 from cluster.entry_writes import writes_in
 from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.real_time.log_watch import LogWatch
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import make_plan
@@ -47,7 +48,7 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
             if not scenario.faults and scenario.nemesis != [NO_NEMESIS]:
                 # An election outlasts the warm-up, and on a busy machine a restart may outlast the
                 # load. A crash before the first leader would then leave a run without any write.
-                await wait_until(world, partial(leader_of, world), _FIRST_LEADER_NS)
+                await wait_until(world, partial(leader_of, world), _FIRST_LEADER_NS * slowness())
             await interpret(plan.test, world, journal, tape.stream("generator"))
             state.update(await final_state(world, plan.node.groups))
         finally:

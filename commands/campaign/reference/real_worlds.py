@@ -15,6 +15,7 @@ from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 from commands.campaign.reference.guarantees import prefers_mounted_disks
 from commands.campaign.reference.plan import Plan
 from commands.campaign.run.places import Say, ignore, image_builder, reach_from_environment
+from harness.generator import SECOND_NS
 
 
 def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> ProcessWorld:
@@ -29,6 +30,8 @@ def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> P
     }
     if prefers_mounted_disks(scenario):
         options["try_power_disk"] = True
+    if timeout_s := scenario.options.get("ready_timeout_s"):
+        options["start_timeout_ns"] = round(timeout_s * SECOND_NS)
     if plan.surroundings.kek:
         options["kek"] = plan.surroundings.kek
     if scenario.bug or compat:

@@ -46,6 +46,7 @@ CLUSTER_OPTIONS: dict[str, Any] = {
     "stress_disks": bool,
     "spares": Annotated[int, msgspec.Meta(ge=0, le=NODES_MAX)],
     "interval_s": Annotated[float, msgspec.Meta(gt=0, le=SECONDS_MAX)],
+    "ready_timeout_s": Annotated[float, msgspec.Meta(gt=0, le=SECONDS_MAX)],
     "calm_s": Annotated[float, msgspec.Meta(ge=0, le=SECONDS_MAX)],
     "exact_operations": list[ExactStep],
     "closing_operations": Count,

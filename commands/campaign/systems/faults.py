@@ -260,6 +260,8 @@ def check_faults(
                 reason = "it needs two nodes or more"
             if "minority" in lacking:
                 reason = "it needs three nodes or more"
+            if "realtime" in lacking:
+                reason = "it needs an x86-64 processor"
             if VERSIONS in lacking:
                 reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
             raise UnsupportedByWorld(

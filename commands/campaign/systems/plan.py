@@ -165,7 +165,7 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
     own = {name: value for name, value in scenario.options.items() if name in kind.options}
     rest = {name: value for name, value in scenario.options.items() if name not in kind.options}
     for name in rest:
-        if name in CLUSTER_OPTIONS and name not in OPTIONS:
+        if name in CLUSTER_OPTIONS and name not in (*OPTIONS, *TIMES):
             raise UserMistake(f"option {name} is for the reference cluster, not for systems")
         if name in IMAGE_OPTIONS and scenario.world != "docker":
             raise UserMistake(f"option {name} needs --world docker")

@@ -23,8 +23,8 @@ from harness.scenario import PROFILE, Scenario, load_scenario
 from workloads.catalogue import ON_REFERENCE, WORKLOADS
 from workloads.exact import CLOSING, EXACT
 
-NO_SETTINGS = {EXACT, CLOSING, "operations", "disk", "stress_disks"}
-"""Options that list operations, one that only real nodes have, and the main job's own mix.
+NO_SETTINGS = {"ready_timeout_s", EXACT, CLOSING, "operations", "disk", "stress_disks"}
+"""Options that list operations, two that only real nodes have, and the main job's own mix.
 """
 
 

@@ -8,6 +8,7 @@ import pytest
 
 from cluster.systems.redis import Redis
 from cluster.trace import Fault
+from cluster.worlds.linux import machine_speed
 from cluster.worlds.system.readiness import grace_ns
 from cluster.worlds.system.world import SystemWorld
 from harness.generator import SECOND_NS
@@ -44,6 +45,7 @@ def test_a_node_gets_more_time_on_an_overloaded_machine(monkeypatch, load, state
     """
     monkeypatch.setattr(os, "getloadavg", lambda: (load, 0, 0))
     monkeypatch.setattr(os, "cpu_count", lambda: 2)
+    monkeypatch.setattr(machine_speed, "_work_s", lambda: 0.002)
     system = Redis()
     system.recovery_timeout_s = stated_s
     world = LateNode(system, ["n1"], hosts=None, folder=Path())
@@ -52,6 +54,14 @@ def test_a_node_gets_more_time_on_an_overloaded_machine(monkeypatch, load, state
 
     assert world.time_ns == waited_s * SECOND_NS
     assert bool(late) == (waited_s < 60)
+
+
+def test_a_node_gets_more_time_on_a_slow_processor(monkeypatch):
+    """Its first start had nothing to recover, and says little about a later one."""
+    monkeypatch.setattr(os, "getloadavg", lambda: (0, 0, 0))
+    monkeypatch.setattr(machine_speed, "_work_s", lambda: 0.012)
+
+    assert not asyncio.run(until_ready(LateNode(Redis(), ["n1"], hosts=None, folder=Path())))
 
 
 @pytest.mark.parametrize(("cut_s", "grace_s"), [(10, 0), (60, 45), (260, 105)])

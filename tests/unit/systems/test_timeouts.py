@@ -7,6 +7,8 @@ from typing import Any
 import pytest
 
 from cluster.systems.system import System
+from cluster.worlds.linux import machine_speed
+from cluster.worlds.system.readiness import start_timeout_s
 from commands.campaign.project.systems import load_system
 from commands.campaign.systems.plan import system_with_options
 from harness.checkers.checker import Run
@@ -37,6 +39,23 @@ def done(f: str, value: Any, begin_s: int, end_s: int) -> list[Operation]:
         Operation(f=f, value=value, time_ns=begin_s * SECOND_NS),
         Operation(f=f, value=value, time_ns=end_s * SECOND_NS, type="ok"),
     ]
+
+
+@pytest.mark.parametrize(
+    ("work_s", "load", "factor"), [(0.001, 1, 1), (0.032, 1, 8), (0.008, 9, 6), (1.0, 99, 20)]
+)
+def test_a_start_may_take_longer_on_a_slow_or_overloaded_machine(
+    monkeypatch: pytest.MonkeyPatch, work_s: float, load: int, factor: int
+) -> None:
+    """But not if an option gives the time, and not in virtual time."""
+    monkeypatch.setattr(machine_speed, "_work_s", lambda: work_s)
+    monkeypatch.setattr(machine_speed, "load_per_core", lambda: load)
+
+    assert start_timeout_s(redis()) == 30 * factor
+    assert start_timeout_s(load_system("mongodb")()) == 60 * factor
+    assert start_timeout_s(redis(ready_timeout_s=30)) == 30
+    monkeypatch.setattr(machine_speed, "is_simulated", lambda: True)
+    assert start_timeout_s(redis()) == 30
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,13 @@ from cluster.worlds.disks.mounted.device import DeviceFault
 from cluster.worlds.disks.mounted.messages import LostWork, Strike
 from cluster.worlds.disks.mounted.power_disk import NameRule, PowerDisk
 from cluster.worlds.disks.written_files import WrittenFiles
-from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed, WorldMissing, unknown_exit
+from cluster.worlds.errors import (
+    UNKNOWN_EXIT,
+    WorldFailed,
+    WorldMissing,
+    how_to_wait_longer,
+    unknown_exit,
+)
 from cluster.worlds.hosts.namespaces.process import RunningProgram
 from cluster.worlds.hosts.namespaces.program_clock import ProgramClock
 from cluster.worlds.hosts.namespaces.unprivileged import exists_here
@@ -186,7 +192,7 @@ class ProgramHost(ABC):
         except subprocess.TimeoutExpired:
             program.kill()
             code = program.wait()
-            reason = f"still running after {timeout_s:g} s"
+            reason = f"still running after {timeout_s:g} s; {how_to_wait_longer(timeout_s)}"
         self._steps.remove(program)
         if code == UNKNOWN_EXIT:
             raise unknown_exit(f"a command of {self.name}")

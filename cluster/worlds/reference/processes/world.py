@@ -30,7 +30,8 @@ from cluster.reference.node.crash_points import check_order
 from cluster.reference.node.process_config import LinkCuts, ProcessConfig
 from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Armed, Event, Fault, HitPoint, Stopped
-from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed, unknown_exit
+from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed, how_to_wait_longer, unknown_exit
+from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.real_time.event_loop import ending_nodes
 from cluster.worlds.real_time.timeline import WallTimeline
@@ -46,6 +47,7 @@ request later.
 """
 _PAUSED_TIMEOUT_NS = 50_000_000
 """How long a request may take to reach a paused node's socket, where it waits."""
+_START_TIMEOUT_NS = 30 * _SECOND_NS
 _STATUS_INTERVAL_S = 0.01
 _STOP_TIMEOUT_S = 5.0
 
@@ -57,8 +59,8 @@ class ProcessOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Whether disks record unsynced data: slow, but needed for power losses and
     durability claims.
     """
-    start_timeout_ns: int = 30 * _SECOND_NS
-    """How long a node may take to serve or end after its start."""
+    start_timeout_ns: int | None = None
+    """How long a node may take to serve or end after its start; None: by the machine's speed."""
     parts: tuple[str, ...] = ("cluster.reference.machine.components", "Components")
     """Module, callable and arguments that create the replica's `Components`
     (see `ProcessConfig`).
@@ -170,18 +172,22 @@ class ProcessWorld(WallTimeline):
 
     async def _wait_until_serving(self, real: NodeRecord, process: ProcessHandle) -> None:
         assert real.connection is not None
-        deadline_ns = self.now_ns() + self._options.start_timeout_ns
+        began_ns = self.now_ns()
         groups = cycle(range(self.groups))
         while process.exit_code is None:
             # One group answers for the node: another may have halted.
             status = Request(kind="status", body={}, group=next(groups))
-            reply = await _reply_or_end(process, real.connection.call(status, _ADMIN_TIMEOUT_NS))
+            asking = real.connection.call(status, _ADMIN_TIMEOUT_NS * slowness())
+            reply = await _reply_or_end(process, asking)
             real.served = reply is not None and reply.status == "ok"
             if reply is None or real.served:
                 return
-            if self.now_ns() > deadline_ns:
+            timeout_ns = self._options.start_timeout_ns or _START_TIMEOUT_NS * slowness()
+            if self.now_ns() > began_ns + timeout_ns:
+                timeout_s = timeout_ns / _SECOND_NS
                 raise WorldFailed(
-                    f"{real.name} neither serves nor ends: {reply.message}\n{real.last_output()}"
+                    f"{real.name} neither serves nor ends after {timeout_s:g} s ({reply.message}); "
+                    f"{how_to_wait_longer(timeout_s)}\n{real.last_output()}"
                 )
             await process.wait(_STATUS_INTERVAL_S)
 
