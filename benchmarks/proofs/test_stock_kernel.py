@@ -28,7 +28,7 @@ OPTIONS_OF_QEMU = {"amd64": ["-cpu", "Nehalem"], "arm64": []}
 """The oldest processor on which numpy runs. It has no XSAVE."""
 
 PREAMBLE = """
-as_user() { timeout 1200 runuser -u user -- env HOME=/home/user "$@"; }
+as_user() { timeout 3600 runuser -u user -- env HOME=/home/user "$@"; }
 modules() { echo modules: $(grep -oE '^(br_netfilter|sch_netem|xt_NFQUEUE)' /proc/modules | sort); }
 cp /opt/reprise/examples/crash_states/db.py .
 cat >packets.toml <<END

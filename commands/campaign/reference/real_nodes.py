@@ -8,6 +8,8 @@ import time
 from functools import partial
 from typing import Any
 
+import msgspec
+
 from cluster.entry_writes import writes_in
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.linux.machine_speed import slowness
@@ -49,7 +51,11 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
                 # An election outlasts the warm-up, and on a busy machine a restart may outlast the
                 # load. A crash before the first leader would then leave a run without any write.
                 await wait_until(world, partial(leader_of, world), _FIRST_LEADER_NS * slowness())
-            await interpret(plan.test, world, journal, tape.stream("generator"))
+            # The ending restarts nodes.
+            test = msgspec.structs.replace(
+                plan.test, overtime_ns=plan.test.overtime_ns * slowness()
+            )
+            await interpret(test, world, journal, tape.stream("generator"))
             state.update(await final_state(world, plan.node.groups))
         finally:
             await world.down()

@@ -18,6 +18,7 @@ from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
 from cluster.worlds.disks.mounted.power_disk import NameRule
 from cluster.worlds.hosts.docker.compose_host import without_volumes
+from cluster.worlds.linux.machine_speed import processor_slowness
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Tape
 from commands.campaign.project.extensions import is_file
@@ -559,7 +560,8 @@ def _overtime_ns(
     )
     if scenario.rules >= EVERYDAY_RULES:  # it waits once more after a relapse
         waits_ns += len(load.stated) * patience_ns
-    return OVERTIME_NS + waits_ns + round((reads_s + system.settle_s) * SECOND_NS)
+    slower = 1 if scenario.simulated else processor_slowness()
+    return slower * (OVERTIME_NS + waits_ns) + round((reads_s + system.settle_s) * SECOND_NS)
 
 
 def _options(
