@@ -17,6 +17,10 @@ _SCRIPT = Path(__file__).parents[1] / "reprise"
 REPRISE = "./reprise" if _SCRIPT.is_file() else "reprise"
 """The script in a checkout, or the installed program."""
 
+CONTROL_COMMAND = "REPRISE_CONTROL"
+"""The variable that has, in the control container, the words that start it from outside."""
+IN_CONTROL_CONTAINER = CONTROL_COMMAND in os.environ
+
 
 def _for_importers() -> str:
     """Return the program that belongs to ``import reprise``, which PATH may lack."""
@@ -33,9 +37,9 @@ def _called() -> str:
     return "reprise" if typed == shutil.which("reprise") else shlex.quote(typed)
 
 
-CALLED = _called()
+CALLED = os.environ.get(CONTROL_COMMAND) or _called()
 
 
 def as_called(command: str) -> str:
     """Return a stored command as it works in this terminal."""
-    return re.sub(r"^(\./)?reprise(?= )", lambda _: CALLED, command)
+    return re.sub(r"^(\./)?reprise(?= )(?! control )", lambda _: CALLED, command)

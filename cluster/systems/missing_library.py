@@ -9,9 +9,20 @@ from contextlib import contextmanager
 from importlib.util import find_spec
 from pathlib import Path
 
+from cluster.command_name import CALLED, IN_CONTROL_CONTAINER
+
+
+def installing_here(command: str) -> str:
+    """Return what the user types so that a `command` of apt or pip installs where Reprise runs."""
+    if IN_CONTROL_CONTAINER and command.startswith(("apt-get ", "apt ", "pip ")):
+        return f"{CALLED} --install {shlex.quote(command)} ..."
+    return command
+
 
 def install_command(requirement: str) -> str:
     """Return the command that installs `requirement` where Reprise is installed."""
+    if IN_CONTROL_CONTAINER:
+        return installing_here(f"pip install {requirement}")
     is_checkout = Path(sys.prefix, "made-from-requirements.lock").exists()
     if is_checkout and requirement.startswith("reprise-harness["):
         return shlex.join([str(Path(sys.prefix).with_name("reprise")), "fetch"])

@@ -35,6 +35,10 @@ class WorldUnavailable(WorldMissing):
     """
 
 
+class HostUnfit(WorldUnavailable):
+    """Linux, root, namespaces, FUSE or their tools are missing. The control container has them."""
+
+
 def unknown_exit(what: str) -> WorldFailed:
     """Return the error for `UNKNOWN_EXIT`: the end of `what` may have been a crash, or our kill."""
     return WorldFailed(

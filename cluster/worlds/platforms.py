@@ -6,11 +6,13 @@ import platform
 import re
 from pathlib import Path
 
-from cluster.worlds.errors import WorldUnavailable
+from cluster.command_name import CALLED
+from cluster.worlds.errors import HostUnfit, WorldUnavailable
 
 IN_A_CONTAINER = "a container needs --privileged"
-LINUX_INSTEAD = "a virtual machine with Linux"
+CONTROL_INSTEAD = f"{CALLED} control ... (a privileged container; needs only Docker)"
 
+_NO_SIMULATOR = "the simulator cannot run on this machine"
 _NAMES = {"Darwin": "macOS"}
 _FORBID_USER_NAMESPACES = {
     "kernel.apparmor_restrict_unprivileged_userns": ("1", "0"),
@@ -34,7 +36,7 @@ def linux_obstacle() -> str:
 def require_linux() -> None:
     """Raise WorldUnavailable unless this is Linux."""
     if obstacle := linux_obstacle():
-        raise WorldUnavailable(obstacle)
+        raise HostUnfit(obstacle)
 
 
 def require_simulator() -> None:
@@ -44,14 +46,18 @@ def require_simulator() -> None:
     if obstacle := linux_obstacle():
         raise no_simulator(obstacle)
     if platform.machine() != "x86_64":
-        raise no_simulator(f"it needs an x86-64 processor, and this is {platform.machine()}")
+        raise WorldUnavailable(
+            f"{_NO_SIMULATOR}: it needs an x86-64 processor, and this is {platform.machine()}"
+        )
     if [*map(int, re.findall(r"\d+", platform.release())[:2])] < [5, 12]:
-        raise no_simulator(f"it needs Linux 5.12 or later, and this is {platform.release()}")
+        raise WorldUnavailable(
+            f"{_NO_SIMULATOR}: it needs Linux 5.12 or later, and this is {platform.release()}"
+        )
 
 
 def no_simulator(reason: str, remedy: str = "") -> WorldUnavailable:
     """Return the error of a machine that cannot simulate other programs."""
-    return WorldUnavailable(f"the simulator cannot run on this machine: {reason}", remedy)
+    return HostUnfit(f"{_NO_SIMULATOR}: {reason}", remedy)
 
 
 def why_no_namespaces(error: str, *, as_root: bool) -> tuple[str, str]:

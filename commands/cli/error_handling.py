@@ -18,6 +18,7 @@ from typing import Any, Final
 
 import click
 
+from cluster.command_name import IN_CONTROL_CONTAINER
 from commands.cli.exit_codes import MEANINGS, Exit
 from commands.cli.help_page import Group
 from commands.cli.parameter_types import unknown_name
@@ -47,6 +48,7 @@ COMMANDS: Final[dict[str, str]] = {
     "keys": "Administer the data keys of a running reference cluster.",
     "repair": "Make a stopped node of the reference cluster start again.",
     "image": "Build the Docker image for nodes.",
+    "control": "Run another command in a privileged container, for which you need only Docker.",
     "doctor": "Try what can be tested on this machine, and say what the rest needs.",
     "fetch": "Install in advance what other commands would fetch when they need it.",
     "test": "Run the project's own tests.",
@@ -199,8 +201,9 @@ def save_traceback(error: Exception) -> str:
 
 def _keep_traceback(error: Exception) -> str:
     """Write the traceback to a new file and return its path."""
+    folder = "." if IN_CONTROL_CONTAINER else None  # its temporary files vanish with it
     with tempfile.NamedTemporaryFile(
-        "w", prefix="reprise-traceback-", suffix=".txt", delete=False, encoding="utf-8"
+        "w", prefix="reprise-traceback-", suffix=".txt", dir=folder, delete=False, encoding="utf-8"
     ) as file:
         traceback.print_exception(error, file=file)
     return file.name

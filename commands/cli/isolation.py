@@ -6,6 +6,7 @@ import os
 from collections.abc import Sequence
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.platforms import CONTROL_INSTEAD
 from commands.campaign.run.isolation import ensure_isolation
 from commands.cli.client_watch import watch_client
 from commands.cli.output import print_notice
@@ -51,6 +52,6 @@ def prepare_first_start(scheduler: str, scenario: Scenario) -> None:
         # From a user namespace no scheduler can be reached.
         raise UserMistake(
             "without root, a search on the workers of a scheduler cannot start the system here to "
-            "see what its client supports; name a workload"
+            f"see what its client supports; name a workload, or try: {CONTROL_INSTEAD}"
         )
     prepare_worlds(scenario)

@@ -6,20 +6,14 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 from types import FrameType
 
 import click
 
-from cluster.worlds.linux.orphans import adopt_orphans, kill_children, wait_for
+from cluster.worlds.linux.orphans import adopt_orphans, kill_children, reap_orphans, wait_for
 from commands.cli.exit_codes import Exit
-
-_GRACE_S = 10.0
-"""Time for processes that clean up after their parent."""
-_POLL_S = 0.05
 
 
 def run_to_end(command: Sequence[str], folder: Path) -> int:
@@ -55,10 +49,6 @@ def run_to_end(command: Sequence[str], folder: Path) -> int:
 
 def _end_leftovers() -> None:
     """Wait a moment for orphans to end, then kill the others and name them."""
-    end_s = time.monotonic() + _GRACE_S
-    with suppress(ChildProcessError):
-        while time.monotonic() < end_s:
-            if os.waitpid(-1, os.WNOHANG) == (0, 0):
-                time.sleep(_POLL_S)
+    reap_orphans()
     for pid, command in kill_children().items():
         click.echo(f"reprise: killed what the tests left: {pid} {command}", err=True)

@@ -115,7 +115,7 @@ def _first_workload(request: Request) -> str:
 
 
 def _run(request: Request) -> int:
-    from cluster.worlds.platforms import linux_obstacle
+    from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
     from commands.cli.scenarios import scenarios_from
     from commands.cli.world_comparison import compare, print_comparison
 
@@ -123,7 +123,8 @@ def _run(request: Request) -> int:
     worlds: tuple[str, ...] = (request.subject.default_world,)
     if request.workload is None and not request.worlds:
         if obstacle := linux_obstacle():
-            click.echo(f"reprise: only the simulated part runs: {obstacle}", err=True)
+            line = f"only the simulated part runs: {obstacle}; for all, try: {CONTROL_INSTEAD}"
+            click.echo(f"reprise: {line}", err=True)
         else:
             worlds += ("local",)
     scenarios = scenarios_from(request, workload=workload, worlds=worlds)

@@ -169,6 +169,7 @@ def test_a_refusal_offers_only_a_world_that_works(
     line = refusal(tmp_path, "--world", world, *words, front=front, TMPDIR=str(tmp_path))
 
     assert obstacle in line
+    assert ("reprise control ..." in line) is (front != NO_COMPILER)
     assert re.findall(r"--world (\w+)", line) == offered
 
 

@@ -25,6 +25,7 @@ PROJECT = (
 """The files that the proof provides, beside `examples`, RUN and ``store/latest``."""
 
 RUN_BY = {
+    r"reprise control ": "benchmarks/proofs/test_control_container.py",
     r"^(\./)?reprise run$": "tests/real/test_readme.py",
     r" --system \./compose\.yaml": "benchmarks/proofs/test_compose_examples.py",
     r"^docker-compose ": "tests/real/test_docker_compose.py",

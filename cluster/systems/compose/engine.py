@@ -45,7 +45,7 @@ _DAEMON_OBSTACLES = {
         f"try: sudo {CALLED} ..., or join the group docker"
     ),
     "(cannot|failed to) connect to the docker": (
-        "the Docker daemon does not answer; try: systemctl start docker"
+        "the Docker daemon does not answer; try: systemctl start docker, or start Docker Desktop"
     ),
 }
 """What versions of Docker's command print -> the obstacle and its remedy."""

@@ -5,10 +5,14 @@ from __future__ import annotations
 import ctypes
 import os
 import signal
+import time
 from contextlib import suppress
 from pathlib import Path
 
 _PR_SET_CHILD_SUBREAPER = 36
+_GRACE_S = 10.0
+"""Time for processes that clean up after their parent."""
+_POLL_S = 0.05
 
 
 def adopt_orphans(*, adopts: bool = True) -> None:
@@ -22,6 +26,15 @@ def wait_for(pid: int) -> int:
         ended, status = os.waitpid(-1, 0)
         if ended == pid:
             return status
+
+
+def reap_orphans() -> None:
+    """Wait a moment for all children to end by themselves."""
+    end_s = time.monotonic() + _GRACE_S
+    with suppress(ChildProcessError):
+        while time.monotonic() < end_s:
+            if os.waitpid(-1, os.WNOHANG) == (0, 0):
+                time.sleep(_POLL_S)
 
 
 def kill_children() -> dict[int, str]:

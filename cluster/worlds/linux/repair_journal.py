@@ -205,6 +205,14 @@ def _unmount(change: Change, here: LocalRunner) -> None:
         here(["umount", "--lazy", change.name])
 
 
+def _remove_bind_mount(change: Change, here: LocalRunner) -> None:
+    """Unmount a second mount of a file or folder, and remove the empty place that it was on."""
+    # `ismount` does not see a mount from the same file system.
+    if os.fsencode(f" {change.name} ") in Path("/proc/self/mountinfo").read_bytes():
+        here(["umount", "--lazy", change.name])
+    here(["rm", "-f", "--dir", change.name])
+
+
 def _remove_group(change: Change, here: LocalRunner) -> None:
     """Remove a control group; move its processes to the parent group."""
     group = Path(change.name)
@@ -221,6 +229,7 @@ def _remove_group(change: Change, here: LocalRunner) -> None:
 
 
 _UNDO: dict[str, Callable[[Change, LocalRunner], None]] = {
+    "bind-mount": _remove_bind_mount,
     "control-group": _remove_group,
     "file": _remove_file,
     "iptables-chain": _remove_chain,

@@ -15,6 +15,7 @@ from cluster.systems.system import System
 from cluster.worlds.errors import WorldFailed, how_to_wait_longer
 from cluster.worlds.linux.entering import has_many_users
 from cluster.worlds.log_excerpt import quoted_log
+from cluster.worlds.platforms import CONTROL_INSTEAD
 from cluster.worlds.system import readiness
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.processes import RESTART_DELAY_S
@@ -28,7 +29,7 @@ _LOGIN_S = 10.0
 """How long a node may refuse the login: its entrypoint may still be creating users."""
 _ONE_USER = (
     "Without root a container has only one user, so its entrypoint cannot change to another: "
-    "give the service `user:`, or run this as root. "
+    f"give the service `user:`, or run this as root, or with {CONTROL_INSTEAD}. "
 )
 
 

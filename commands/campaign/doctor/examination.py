@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
-from cluster.worlds.platforms import LINUX_INSTEAD, linux_obstacle
+from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
 from commands.campaign.doctor import parts, ways_in
 from commands.campaign.doctor.probe_process import Outcome, Probe, run_probes
 
@@ -21,7 +21,7 @@ WAYS_IN: Final = {
     "library": "a library",
 }
 """Name in JSON -> title."""
-PARTS: Final = ("docker", "node image", "mounted disks", "systems", "ssh")
+PARTS: Final = ("docker", "control container", "node image", "mounted disks", "systems", "ssh")
 FOR_OWN_TESTS: Final = ("kernel disks", "report tests")
 
 PROBES: Final = {
@@ -32,6 +32,7 @@ PROBES: Final = {
     "compose file": Probe(ways_in.compose_file),
     "library": Probe(ways_in.library),
     "docker": Probe(parts.docker),
+    "control container": Probe(parts.control_container),
     "node image": Probe(parts.node_image),
     "mounted disks": Probe(parts.mounted_disks),
     "systems": Probe(parts.systems),
@@ -39,14 +40,14 @@ PROBES: Final = {
     "kernel disks": Probe(parts.kernel_disks),
     "report tests": Probe(parts.browser),
 }
-_WITHOUT_LINUX: Final = ("sim", "ssh", "report tests")
+_WITHOUT_LINUX: Final = ("sim", "control container", "ssh", "report tests")
 
 
 def examine_machine() -> dict[str, Outcome]:
     """Run the probes, and return all rows by their names."""
     obstacle = linux_obstacle()
     possible = _WITHOUT_LINUX if obstacle else PROBES
-    outcomes = dict.fromkeys(PROBES, Outcome(False, obstacle, LINUX_INSTEAD))
+    outcomes = dict.fromkeys(PROBES, Outcome(False, obstacle, CONTROL_INSTEAD))
     outcomes |= run_probes({name: PROBES[name] for name in possible})
     return {MAIN_JOB: _main_job(outcomes, obstacle), **outcomes}
 

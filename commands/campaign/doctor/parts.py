@@ -10,7 +10,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from cluster.command_name import CALLED
+from cluster.command_name import CALLED, IN_CONTROL_CONTAINER
 from cluster.systems.catalogue import SHIPPED
 from cluster.systems.missing_library import install_command
 from cluster.systems.named_libraries import CLIENTS
@@ -29,6 +29,7 @@ from cluster.worlds.hosts.namespaces.unprivileged import try_isolation
 from cluster.worlds.hosts.ssh.agent_pool import examine
 from cluster.worlds.reference.docker.image import present_image
 from cluster.worlds.system.programs import which
+from commands.campaign.control.launch import engine_facts
 from commands.campaign.extras import require
 from commands.campaign.run.places import reach_from_environment
 
@@ -50,6 +51,14 @@ def docker(_folder: Path) -> str:
     with closing(connect()) as client:
         require_daemon_here(client)
         return f"--world docker: Docker {client.version()['Version']}, root, nft"
+
+
+def control_container(_folder: Path) -> str:
+    """Reach Docker's engine. The container is privileged, so it is not started unasked."""
+    if IN_CONTROL_CONTAINER:
+        return "all rows were tried in it"
+    version = engine_facts()["ServerVersion"]
+    return f"Docker {version} answers; not started unasked, so try it: {CALLED} control doctor"
 
 
 def node_image(_folder: Path) -> str:

@@ -24,6 +24,7 @@ from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.linux.orphans import adopt_orphans, children, kill_children
 from cluster.worlds.platforms import linux_obstacle
 from commands.campaign.run.cleanup import clean_up_killed_runs
+from commands.campaign.run.world_errors import remedies_for
 from harness.errors import HarnessError
 
 GRACE_S = 10.0
@@ -158,4 +159,4 @@ def _failure(error: Exception) -> Outcome:
     detail = " ".join(str(error).split())
     if not isinstance(error, WorldFailed | HarnessError):
         detail = f"{type(error).__name__}: {detail}"
-    return Outcome(False, detail, error.remedy if isinstance(error, WorldMissing) else "")
+    return Outcome(False, detail, remedies_for(error) if isinstance(error, WorldMissing) else "")

@@ -34,7 +34,7 @@ from cluster.systems.services import named_groups, services_of
 from cluster.systems.system import System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.command_files import with_test_commands
-from cluster.worlds.platforms import LINUX_INSTEAD, linux_obstacle
+from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
 from commands.campaign.extras import fetch_for_scenario, load_with_libraries, require_client
 from harness.errors import UserMistake, allowed_names
 from harness.scenario import NEWEST_RULES, REFERENCE, STACK_RULES, WORKLOAD_RULES, Scenario
@@ -257,7 +257,7 @@ def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool)
         raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
     except (ValueError, WorldFailed) as error:
         if obstacle := linux_obstacle():  # to install or start Docker would not help
-            raise UserMistake(f"{path}: {obstacle}; try: {LINUX_INSTEAD}") from None
+            raise UserMistake(f"{path}: {obstacle}; try: {CONTROL_INSTEAD}") from None
         raise UserMistake(f"{path}: {error}") from None
 
 

@@ -13,7 +13,7 @@ import msgspec
 
 from cluster.command_name import CALLED
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.platforms import LINUX_INSTEAD, linux_obstacle
+from cluster.worlds.platforms import CONTROL_INSTEAD
 from commands.campaign.run.world_errors import BEFORE_REMEDY, WorldRefused
 from harness.errors import HarnessError, UserMistake
 from harness.scenario import Scenario
@@ -34,8 +34,8 @@ def offering_another_world(scenario: Scenario, try_world: TryWorld) -> Iterator[
         lead_in = ", or " if BEFORE_REMEDY in str(refusal) else BEFORE_REMEDY
         if world := _working_world(scenario, try_world):
             advice = f"{lead_in}--world {world}, which works here"
-        elif linux_obstacle():
-            advice = f"{lead_in}{LINUX_INSTEAD}"
+        elif str(refusal).endswith(CONTROL_INSTEAD):
+            advice = ""
         else:
             advice = f" (no other world can run this here; see {CALLED} doctor)"
         raise UserMistake(f"{refusal}{advice}") from None

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.worlds.errors import WorldFailed, WorldMissing, WorldUnavailable
+from cluster.command_name import IN_CONTROL_CONTAINER
+from cluster.systems.missing_library import installing_here
+from cluster.worlds.errors import HostUnfit, WorldFailed, WorldMissing, WorldUnavailable
+from cluster.worlds.platforms import CONTROL_INSTEAD
 from harness.errors import RunFailed, UserMistake
 
 BEFORE_REMEDY = "; try: "
@@ -19,6 +22,14 @@ class WorldRefused(UserMistake):
     """This machine cannot run one world; `refusals` looks for another."""
 
 
+def remedies_for(missing: WorldMissing) -> str:
+    """Return what the user can try, or ``""``."""
+    remedies = [installing_here(missing.remedy)] if missing.remedy else []
+    if isinstance(missing, HostUnfit) and not IN_CONTROL_CONTAINER:
+        remedies.append(CONTROL_INSTEAD)
+    return ", or ".join(remedies)
+
+
 @contextmanager
 def world_errors(prefix: str = "") -> Iterator[None]:
     """Raise UserMistake with `prefix` and the remedy for WorldMissing, and RunFailed for
@@ -27,7 +38,8 @@ def world_errors(prefix: str = "") -> Iterator[None]:
     try:
         yield
     except WorldMissing as missing:
-        remedy = f"{BEFORE_REMEDY}{missing.remedy}" if missing.remedy else ""
+        remedies = remedies_for(missing)
+        remedy = f"{BEFORE_REMEDY}{remedies}" if remedies else ""
         mistake = WorldRefused if isinstance(missing, WorldUnavailable) else UserMistake
         raise mistake(f"{prefix}{missing}{remedy}") from None
     except WorldFailed as failure:

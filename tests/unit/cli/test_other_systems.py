@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster.worlds.platforms import CONTROL_INSTEAD
 from commands.cli import main
 
 ROOT = Path(__file__).parents[3]
@@ -53,6 +54,7 @@ def test_the_first_command_runs_the_simulated_part_on_macos(tmp_path: Path) -> N
             "--store",
             str(tmp_path / "s"),
         ],
+        cwd=ROOT,
         env={"PYTHONPATH": str(ROOT), "PATH": "/usr/bin:/bin", "HOME": str(tmp_path)},
         capture_output=True,
         text=True,
@@ -60,7 +62,8 @@ def test_the_first_command_runs_the_simulated_part_on_macos(tmp_path: Path) -> N
     )
 
     reported = (
-        "reprise: only the simulated part runs: real processes need Linux, and this is macOS\n"
+        "reprise: only the simulated part runs: real processes need Linux, and this is macOS; "
+        "for all, try: ./reprise control ... (a privileged container; needs only Docker)\n"
     )
     assert (done.returncode, done.stderr) == (0, reported)
     results = json.loads(done.stdout)
@@ -74,7 +77,7 @@ def test_a_system_is_offered_no_other_world_on_macos(monkeypatch, capsys, tmp_pa
     monkeypatch.chdir(tmp_path)
 
     assert main(["run", "set", "--system", "redis", "--world", world]) == 254
-    assert capsys.readouterr().err.endswith("this is macOS; try: a virtual machine with Linux\n")
+    assert capsys.readouterr().err.endswith(f"this is macOS; try: {CONTROL_INSTEAD}\n")
 
 
 @pytest.mark.slow
@@ -89,7 +92,8 @@ def test_real_processes_are_refused_elsewhere(
 
     assert main(["run", "set", "--world", "local"]) == 254
     assert (
-        "real processes need Linux, and this is macOS; try: --world sim" in capsys.readouterr().err
+        f"real processes need Linux, and this is macOS; try: {CONTROL_INSTEAD}, or --world sim"
+        in capsys.readouterr().err
     )
     assert main(["doctor", "--json"]) == 0
     found = json.loads(capsys.readouterr().out)

@@ -55,7 +55,7 @@ from cluster.worlds.disks.mounted.messages import (
     Strike,
 )
 from cluster.worlds.disks.mounted.socket_name import short_name
-from cluster.worlds.errors import WorldFailed, WorldUnavailable
+from cluster.worlds.errors import HostUnfit, WorldFailed, WorldUnavailable
 from cluster.worlds.linux.cleanup import runtime_directory, start_ticks
 from cluster.worlds.linux.programs import module_path
 from cluster.worlds.platforms import IN_A_CONTAINER, require_linux
@@ -82,17 +82,15 @@ def require_fuse(need: str = "disks that lose power are mounted with FUSE") -> N
     """
     require_linux()
     if not Path("/dev/fuse").exists():
-        raise WorldUnavailable(
-            f"{need}, and /dev/fuse is missing ({IN_A_CONTAINER})", "modprobe fuse"
-        )
+        raise HostUnfit(f"{need}, and /dev/fuse is missing ({IN_A_CONTAINER})", "modprobe fuse")
     if not os.access("/dev/fuse", os.R_OK | os.W_OK):
-        raise WorldUnavailable(
+        raise HostUnfit(
             f"{need}, and this user may not open /dev/fuse", "sudo chmod a+rw /dev/fuse"
         )
     if shutil.which("fusermount3") is None:
-        raise WorldUnavailable(f"{need}, and fusermount3 is missing", _INSTALL)
+        raise HostUnfit(f"{need}, and fusermount3 is missing", _INSTALL)
     if importlib.util.find_spec("mfusepy") is None:
-        raise WorldUnavailable("the package mfusepy is missing", "pip install mfusepy")
+        raise HostUnfit("the package mfusepy is missing", "pip install mfusepy")
 
 
 def require_mount() -> None:
@@ -108,7 +106,7 @@ def require_mount() -> None:
         except WorldUnavailable:
             raise
         except WorldFailed as failure:
-            raise WorldUnavailable(str(failure).removeprefix(f"{disk.mount}: ")) from None
+            raise HostUnfit(str(failure).removeprefix(f"{disk.mount}: ")) from None
 
 
 def _mount_refused(messages: list[str]) -> WorldUnavailable:
@@ -118,9 +116,9 @@ def _mount_refused(messages: list[str]) -> WorldUnavailable:
     reason = ": ".join([_MOUNT_REFUSED, *messages[-2:-1]])
     helper = shutil.which("fusermount3")
     if os.geteuid() != 0 and helper and not os.stat(helper).st_mode & stat.S_ISUID:
-        return WorldUnavailable(f"{reason}; {helper} is not setuid", f"sudo chmod u+s {helper}")
+        return HostUnfit(f"{reason}; {helper} is not setuid", f"sudo chmod u+s {helper}")
     remedy = "" if os.geteuid() == 0 else f"sudo {CALLED} ..."
-    return WorldUnavailable(f"{reason}; {IN_A_CONTAINER}", remedy)
+    return HostUnfit(f"{reason}; {IN_A_CONTAINER}", remedy)
 
 
 def unmount_stale() -> list[str]:
@@ -201,7 +199,7 @@ class PowerDisk:
         """
         require_fuse()
         if os.geteuid() != 0 and not os.path.exists("/etc/mtab"):
-            raise WorldUnavailable(
+            raise HostUnfit(
                 "/etc/mtab is missing, so fusermount3 could not unmount this user's disks",
                 "sudo ln -s /proc/mounts /etc/mtab",
             )
@@ -231,7 +229,7 @@ class PowerDisk:
             if reason.startswith(_MOUNT_REFUSED):
                 raise _mount_refused(messages)
             if "libfuse" in reason:
-                raise WorldUnavailable(f"disks cannot be mounted: {reason}")
+                raise HostUnfit(f"disks cannot be mounted: {reason}")
             raise WorldFailed(f"{self.mount}: cannot mount a disk that can lose power: {reason}")
 
     def power_loss(self, seed: int | None = None, *, in_order: bool = False) -> None:

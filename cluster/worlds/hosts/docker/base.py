@@ -34,6 +34,8 @@ OFFICIAL = "python:3.11-slim-bookworm"
 SOURCES = (Path("/etc/apt/sources.list.d/debian.sources"), Path("/etc/apt/sources.list"))
 PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 LABEL = "reprise=base"
+CHANGES = (f"ENV {PATH}", f"LABEL {LABEL}")
+"""The settings of a base that is made here."""
 
 
 def has_image(client: DockerClient, reference: str) -> bool:
@@ -88,6 +90,20 @@ def bootstrap_tag() -> str:
 
 
 def _bootstrap(client: DockerClient, say: Callable[[str], None]) -> str:
+    def load(archive: Path, tag: str) -> None:
+        call = partial(client.api.import_image_from_file, changes=[*CHANGES])
+        await_image(f"import {tag}", partial(call, str(archive), *tag.split(":")))
+
+    return bootstrap(partial(has_image, client), load, say)
+
+
+def bootstrap(
+    exists: Callable[[str], bool], load: Callable[[Path, str], None], say: Callable[[str], None]
+) -> str:
+    """Make the base from Debian's packages, and return its tag; `load` gives Docker the archive.
+
+    Raises WorldMissing and WorldFailed.
+    """
     program = shutil.which("mmdebstrap")
     if program is None:
         raise WorldMissing(
@@ -106,7 +122,7 @@ def _bootstrap(client: DockerClient, say: Callable[[str], None]) -> str:
         # One at a time: a second base would take the name, and outdate the images made of the
         # first.
         fcntl.flock(file, fcntl.LOCK_EX)
-        if has_image(client, tag):
+        if exists(tag):
             return tag
         archive = Path(scratch) / "base.tar"
         command = [program, *_arguments(), _suite(), str(archive), "-"]
@@ -115,9 +131,7 @@ def _bootstrap(client: DockerClient, say: Callable[[str], None]) -> str:
             raise WorldFailed(
                 f"mmdebstrap cannot make a base from {sources}:\n{done.stderr.strip()[-2000:]}"
             )
-        name, _, hashed = tag.partition(":")
-        load = partial(client.api.import_image_from_file, changes=[f"ENV {PATH}", f"LABEL {LABEL}"])
-        await_image(f"import {tag}", partial(load, str(archive), name, hashed))
+        load(archive, tag)
     return tag
 
 

@@ -101,7 +101,7 @@ class ComposeHost(ContainerHost):
             working_dir=wanted.folder,
             read_only=wanted.read_only,
             mounts=[
-                Mount(target, source, type="bind", read_only=is_read_only)
+                Mount(target, self._place.paths.of(source), type="bind", read_only=is_read_only)
                 for source, target, is_read_only in mounts
                 if source
             ],

@@ -15,9 +15,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.command_name import CALLED
+from cluster.command_name import CALLED, IN_CONTROL_CONTAINER
 from cluster.systems.missing_library import install_command
-from cluster.worlds.errors import WorldUnavailable
+from cluster.worlds.errors import HostUnfit, WorldUnavailable
 from cluster.worlds.linux.programs import missing_programs
 from cluster.worlds.platforms import require_linux
 
@@ -78,25 +78,27 @@ def require_host() -> None:
     """Raise WorldMissing unless faults can be made: that needs Linux, root and nft."""
     require_linux()
     if os.geteuid() != 0:
-        raise WorldUnavailable(
+        raise HostUnfit(
             "only root may signal processes in Docker's containers and drop packets between them, "
             "so the rights of the group docker are not enough",
             f"sudo {CALLED} ...",
         )
     if missing_programs(["nft"]):
-        raise WorldUnavailable("nft is missing, which cuts links", "apt-get install -y nftables")
+        raise HostUnfit("nft is missing, which cuts links", "apt-get install -y nftables")
 
 
 def require_daemon_here(client: DockerClient) -> None:
     """Raise WorldMissing if the daemon is known to run in a virtual machine, or outside our
     container.
     """
+    if IN_CONTROL_CONTAINER:  # it runs where the daemon does
+        return
     with socket.socket(socket.AF_UNIX) as probe:
         probe.connect(os.environ.get("DOCKER_HOST", _SOCKET).removeprefix("unix://"))
         peer = probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
     # The kernel gives the id 0 to a process that our namespace does not have.
     if struct.unpack("3i", peer)[0] == 0 or "Docker Desktop" in client.info()["OperatingSystem"]:
-        raise WorldUnavailable(_ELSEWHERE, _RUN_THERE)
+        raise HostUnfit(_ELSEWHERE, _RUN_THERE)
 
 
 def require_visible(container: Container) -> None:
@@ -111,7 +113,7 @@ def require_visible(container: Container) -> None:
             if str(container.id) in Path(f"/proc/{pid}/cgroup").read_text():
                 return
         if time.monotonic() > end_s:
-            raise WorldUnavailable(_ELSEWHERE, _RUN_THERE)
+            raise HostUnfit(_ELSEWHERE, _RUN_THERE)
         time.sleep(_POLL_S)
         container.reload()
 

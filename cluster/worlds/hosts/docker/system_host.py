@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.docker.cleanup import labels
+from cluster.worlds.hosts.docker.engine_paths import EnginePaths
 from cluster.worlds.hosts.docker.system_program import ContainerProgram
 from cluster.worlds.hosts.docker.waits import waiting_for_docker
 from cluster.worlds.hosts.namespaces.process import RunningProgram
@@ -40,6 +41,7 @@ class Place(NamedTuple):
     """The container whose network they use."""
     image: str
     readable: Sequence[Mount]
+    paths: EnginePaths
 
 
 class ContainerHost(ProgramHost):
@@ -68,7 +70,7 @@ class ContainerHost(ProgramHost):
         if user:
             os.chown(self.data, *self._ids_of(user))
         files = self._limits.open_files
-        own = Mount(str(self.folder), str(self.log.parent), type="bind")
+        own = Mount(str(self.folder), self._place.paths.of(self.log.parent), type="bind")
         container = self._create(
             self._place.image,
             command,

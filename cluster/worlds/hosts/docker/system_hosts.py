@@ -33,6 +33,7 @@ from cluster.worlds.hosts.docker.daemon import (
     require_host,
     require_visible,
 )
+from cluster.worlds.hosts.docker.engine_paths import EnginePaths
 from cluster.worlds.hosts.docker.network import (
     SubnetBusy,
     bridge_of,
@@ -96,6 +97,7 @@ class ContainerHosts:
         self._network: HostNetwork | None = None
         self._client: DockerClient | None = None
         self._undo = ExitStack()
+        self._paths = EnginePaths()
 
     @property
     def network(self) -> HostNetwork:
@@ -108,12 +110,14 @@ class ContainerHosts:
         require_fuse()
         self._client = connect()
         self._undo.callback(Guard(containers=True).dismiss)
+        self._undo.callback(self._paths.close)
         try:
             network, addresses = await self._await_network(self._client)
             await asyncio.to_thread(self._open, self._client, network, addresses)
             await asyncio.gather(
                 *(asyncio.to_thread(host.disk.start) for host in self.hosts.values())
             )
+            await asyncio.to_thread(self._paths.with_disks, self._directory / "nodes")
             await asyncio.to_thread(self._fill_volumes)
         except Exception:  # after a cancellation threads still work, so the world closes later
             self.close()
@@ -134,7 +138,7 @@ class ContainerHosts:
     def version(self, command: Sequence[str], service: str = OWN) -> str:
         if not command:
             return ""
-        client = connect()
+        client, paths = connect(), EnginePaths()
         try:
             output = output_of(
                 client,
@@ -143,11 +147,12 @@ class ContainerHosts:
                 stderr=True,
                 entrypoint=portable(command),
                 userns_mode="host",
-                mounts=self._readable(),
+                mounts=self._readable(paths),
             )
         except WorldFailed:
             return ""
         finally:
+            paths.close()
             client.close()
         return output.strip().partition("\n")[0]
 
@@ -225,9 +230,8 @@ class ContainerHosts:
         self, client: DockerClient, node: str, holder: Container, **given: Any
     ) -> ContainerHost:
         """Return the host of a node whose address `holder` has."""
-        place = Place(
-            client, self._run, str(holder.id), self._images[service_of(node)], self._readable()
-        )
+        image, readable = self._images[service_of(node)], self._readable(self._paths)
+        place = Place(client, self._run, str(holder.id), image, readable, self._paths)
         kind = ComposeHost if self._containers else ContainerHost
         folder = self._directory / "nodes" / node
         return kind(
@@ -256,13 +260,13 @@ class ContainerHosts:
             "extra_hosts": [f"{name}:{address}" for address, *names in lines for name in names],
         }
 
-    def _readable(self) -> list[Mount]:
+    def _readable(self, paths: EnginePaths) -> list[Mount]:
         """Return the mount of the folder that programs may read."""
         from docker.types import Mount  # noqa: PLC0415 - an extra
 
         if self._files is None or self._files == Path("/"):
             return []
-        given = Mount(str(self._files), str(self._files), type="bind", read_only=True)
+        given = Mount(str(self._files), paths.of(self._files), type="bind", read_only=True)
         given["BindOptions"] = {"NonRecursive": True}
         return [given]
 

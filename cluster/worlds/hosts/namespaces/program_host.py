@@ -48,6 +48,7 @@ from cluster.worlds.linux.process_tree import choose_victim, read_processes
 from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.network.faults import HostNetwork
 from cluster.worlds.network.silence import Silence, why_not_silent
+from cluster.worlds.platforms import CONTROL_INSTEAD
 from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
 
@@ -409,7 +410,7 @@ class ProgramHost(ABC):
         if (limits.cpu_percent or limits.memory_bytes) and not exists_here(1):
             raise WorldMissing(
                 "limits of processor and memory need root; without it, only open files are limited",
-                f"sudo {CALLED} ...",
+                f"sudo {CALLED} ..., or {CONTROL_INSTEAD}",
             )
         self._limits = limits
         await asyncio.to_thread(self._apply_limits)

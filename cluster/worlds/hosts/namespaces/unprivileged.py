@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.worlds.disks.mounted.power_disk import require_fuse, require_mount
-from cluster.worlds.errors import WorldFailed, WorldUnavailable
+from cluster.worlds.errors import HostUnfit, WorldFailed
 from cluster.worlds.linux.programs import missing_programs, module_path
 from cluster.worlds.platforms import linux_obstacle, require_linux, why_no_namespaces
 
@@ -49,14 +49,12 @@ def require_isolation() -> None:
     missing = missing_programs([*_PROGRAMS])
     if missing:
         packages = " ".join(dict.fromkeys(_PROGRAMS[name] for name in missing))
-        raise WorldUnavailable(
-            f"{', '.join(missing)}: not installed", f"apt-get install -y {packages}"
-        )
+        raise HostUnfit(f"{', '.join(missing)}: not installed", f"apt-get install -y {packages}")
     as_root = os.geteuid() == 0
     words = ["unshare", "--net", "--mount", "true"] if as_root else [*_ENTER, "true"]
     tried = subprocess.run(words, capture_output=True, text=True, check=False)
     if tried.returncode != 0:
-        raise WorldUnavailable(*why_no_namespaces(tried.stderr.strip(), as_root=as_root))
+        raise HostUnfit(*why_no_namespaces(tried.stderr.strip(), as_root=as_root))
     require_fuse("in real time a system needs FUSE for its disks, whatever its faults")
 
 
@@ -71,7 +69,7 @@ def try_isolation() -> None:
         check=False,
     )
     if tried.returncode != 0:
-        raise WorldUnavailable("the disks of nodes cannot be mounted with FUSE")
+        raise HostUnfit("the disks of nodes cannot be mounted with FUSE")
 
 
 def mounts_only_in_namespace() -> bool:

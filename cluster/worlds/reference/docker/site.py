@@ -28,6 +28,7 @@ from cluster.worlds.hosts.docker.daemon import (
     require_host,
     require_visible,
 )
+from cluster.worlds.hosts.docker.engine_paths import EnginePaths
 from cluster.worlds.hosts.docker.network import (
     bridge_of,
     interface_of,
@@ -70,6 +71,7 @@ class DockerSite:
         self._surroundings = surroundings
         self._client: DockerClient | None = None
         self._run = ""
+        self._paths = EnginePaths()
         self.changes: ChangeLog | None = None
         """The journal of changes of this host; set by `open`."""
         self.label = ""
@@ -102,6 +104,7 @@ class DockerSite:
             finally:
                 client.close()
                 self._surroundings.close()
+                self._paths.close()
 
     def _create_hosts(self, folders: Mapping[str, Path]) -> Mapping[str, Host]:
         client = self._client
@@ -117,6 +120,7 @@ class DockerSite:
                 client,
                 name,
                 folders[name],
+                source=self._paths.with_disks(folders[name]),
                 image=self._image,
                 run=self._run,
                 address=addresses[name],
@@ -217,6 +221,7 @@ def _create_container(
     node: str,
     folder: Path,
     *,
+    source: str,
     image: str,
     run: str,
     address: str,
@@ -235,7 +240,7 @@ def _create_container(
         labels=labels(run),
         user=f"{USER_ID}:{USER_ID}",
         userns_mode="host",  # a daemon with userns-remap would let the node write nowhere
-        mounts=[Mount(_HOME, str(folder), type="bind")],
+        mounts=[Mount(_HOME, source, type="bind")],
         cap_drop=["ALL"],
         security_opt=["no-new-privileges"],
         read_only=True,

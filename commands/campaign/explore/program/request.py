@@ -13,7 +13,7 @@ import msgspec
 
 from cluster.command_name import CALLED, REPRISE
 from cluster.systems.named_libraries import fetch_for_commands
-from cluster.worlds.platforms import LINUX_INSTEAD, linux_obstacle
+from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
 from commands.campaign.explore.program.accepted import Accepted
 from commands.campaign.explore.program.exploration import Request
 from commands.campaign.explore.program.steps import Step, Steps, words_for
@@ -83,7 +83,7 @@ def _checked_steps(exempt: Sequence[str], **given: Step | None) -> Steps:
 def require_machine() -> None:
     """Raise UserMistake if this machine cannot record a program."""
     if obstacle := linux_obstacle():
-        raise UserMistake(f"explore --run cannot run here: {obstacle}; try: {LINUX_INSTEAD}")
+        raise UserMistake(f"explore --run cannot run here: {obstacle}; try: {CONTROL_INSTEAD}")
     if platform.machine() != "x86_64":
         raise UserMistake(f"explore --run needs an x86-64 processor, not {platform.machine()}")
 

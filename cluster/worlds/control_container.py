@@ -1,0 +1,10 @@
+"""What the worlds and ``reprise control`` agree on about the control container."""
+
+STATE = "/var/cache/reprise"
+"""A volume of Docker that outlasts the container. The engine sees what is mounted in it."""
+
+VOLUME = "REPRISE_CONTROL_VOLUME"
+"""The variable with the path of `STATE` on the engine's machine."""
+
+FOLDERS = "REPRISE_CONTROL_FOLDERS"
+"""The variable with the user's folders, as JSON. The engine has them at the same paths."""

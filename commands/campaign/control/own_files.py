@@ -1,0 +1,68 @@
+"""Reprise's own files and dependencies as an installation has them, from a checkout or a package.
+
+They are copied into the image, because Docker's engine may not see where Reprise is installed.
+"""
+
+from __future__ import annotations
+
+import importlib.metadata
+import tomllib
+from pathlib import Path
+from typing import Any, Final
+
+from harness.version import VERSION
+
+_ROOT: Final = Path(__file__).parents[3]
+_IS_CHECKOUT: Final = (_ROOT / "reprise").is_file()
+_NAME: Final = "reprise-harness"
+_NOT_SOURCE: Final = frozenset({"__pycache__", "store", ".venv"})
+"""What somebody who tries the examples leaves among them."""
+
+
+def program_files() -> dict[str, bytes]:
+    """Return the content of each file by its path below ``site-packages``."""
+    if _IS_CHECKOUT:
+        included = _configuration()["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
+        places = {target: _ROOT / source for source, target in included.items()}
+    else:
+        site = _ROOT.parents[1]
+        tops = [site / "reprise", site / "reprise.pth", *site.glob("reprise_*.py")]
+        places = {top.name: top for top in tops}
+    return {
+        (target / file.relative_to(place)).as_posix(): file.read_bytes()
+        for target, place in places.items()
+        for file in (place.rglob("*") if place.is_dir() else [place])
+        if file.is_file() and _NOT_SOURCE.isdisjoint(file.relative_to(place).parts)
+    }
+
+
+def library_files() -> dict[str, bytes]:
+    """Return the files that tell pip what Reprise depends on, and a checkout's versions."""
+    if _IS_CHECKOUT:
+        project = _configuration()["project"]
+        extras = project["optional-dependencies"]
+        required = project["dependencies"] + [
+            _for_extra(requirement, extra) for extra in extras for requirement in extras[extra]
+        ]
+        constraints = (_ROOT / "requirements-dev.lock").read_bytes()
+    else:
+        extras = importlib.metadata.metadata(_NAME).get_all("Provides-Extra", [])
+        required = importlib.metadata.requires(_NAME)
+        constraints = b""  # the installed versions may not exist for the image's Python
+    lines = ["Metadata-Version: 2.1", f"Name: {_NAME}", f"Version: {VERSION}"]
+    lines += [f"Provides-Extra: {extra}" for extra in extras]
+    lines += [f"Requires-Dist: {requirement}" for requirement in required]
+    return {
+        f"reprise_harness-{VERSION}.dist-info/METADATA": "\n".join([*lines, ""]).encode(),
+        "constraints.txt": constraints,
+    }
+
+
+def _for_extra(requirement: str, extra: str) -> str:
+    library, _, marker = requirement.partition(";")
+    condition = f"({marker.strip()}) and " if marker else ""
+    return f"{library}; {condition}extra == '{extra}'"
+
+
+def _configuration() -> dict[str, Any]:
+    return tomllib.loads((_ROOT / "pyproject.toml").read_text("utf-8"))

@@ -1,0 +1,173 @@
+"""What the control container gets, what is refused before it starts, and whose files change."""
+
+from __future__ import annotations
+
+import csv
+import os
+import subprocess
+import sys
+import time
+from pathlib import Path, PurePath
+
+import pytest
+
+from cluster import command_name
+from cluster.worlds.control_container import FOLDERS, VOLUME
+from cluster.worlds.errors import HostUnfit, WorldMissing, WorldUnavailable
+from cluster.worlds.hosts.docker.engine_paths import EnginePaths
+from cluster.worlds.platforms import CONTROL_INSTEAD
+from commands.campaign.control.own_files import library_files, program_files
+from commands.campaign.control.ownership import hand_over, writing_for
+from commands.campaign.control.request import Request, passed_variables, run_options, shared_folders
+from commands.campaign.run.world_errors import remedies_for
+from commands.cli import main
+from tests.unit.cli.test_other_systems import MACOS
+
+USER, GROUP = OWNER = (4711, 4712)
+as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root changes the owners of files")
+
+
+def test_a_folder_in_another_is_not_mounted_again() -> None:
+    """A common beginning of the names does not count."""
+    assert shared_folders(map(PurePath, ["/a/b/c", "/a/bc", "/a/b"])) == ["/a/b", "/a/bc"]
+
+
+def test_variables_of_the_machine_stay_outside() -> None:
+    """Those that a compose file may read go in."""
+    own = {"IDEMPOTENT": "no", "DB_PATH": "x", "DOCKER_TAG": "1", "REPRISE_NO_PULL": "1"}
+    machine = dict.fromkeys(["PATH", "TMPDIR", "DOCKER_HOST", "PYTHONPATH", "LC_CTYPE"], "x")
+
+    assert passed_variables(own | machine) == own
+
+
+def test_docker_gets_any_folder_and_no_variable() -> None:
+    """Other users can read its arguments."""
+    folder = '/Users/me/a, "b":c'
+    request = Request(arguments=[], variables={"KEY": "secret"}, folders=[folder], user=1, group=2)
+
+    options = run_options(request, working_folder=folder, socket="/s", volume="v", volume_path="/v")
+
+    [fields] = csv.reader([options[-1].removeprefix("--mount=")])
+    assert fields == ["type=bind", f"source={folder}", f"target={folder}"]
+    assert "secret" not in str(options)
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        ("", "Missing argument"),
+        ("serch", "search"),
+        ("test", "run it outside"),
+        ("--share / run", "cannot share /,"),
+        ("run --store=/elsewhere", "does not see /elsewhere"),
+        ("run --system ../db.py", "add --share FOLDER"),
+        ("--share .. run --system ../db.py", "the command docker is missing"),
+        ("explore --run /usr/bin/sqlite3", "the command docker is missing"),
+    ],
+)
+def test_a_mistake_gets_one_line(monkeypatch, capsys, tmp_path, words, message) -> None:
+    """Arguments are checked before Docker is asked."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+    assert main(["control", *words.split()]) == 254
+    [line] = capsys.readouterr().err.splitlines()
+    assert message in line
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("of_docker", "ours"), [(101, 1), (1, 254), (137, 255)])
+def test_outside_needs_only_a_command_docker(tmp_path: Path, of_docker: int, ours: int) -> None:
+    """It loads nothing of Linux, and takes no failure of Docker for an invalid run."""
+    answers = f"info) echo {{}};; image) echo [{{}}];; run) read request; exit {of_docker};;"
+    (tmp_path / "docker").write_text(f"#!/bin/sh\ncase $1 in {answers} esac")
+    (tmp_path / "docker").chmod(0o755)
+    script = MACOS.partition("if __name__")[0] + (
+        "sys.modules['docker'] = sys.modules['cluster.worlds.linux'] = None\n"
+        "from commands.cli import main; sys.exit(main())"
+    )
+
+    done = subprocess.run(
+        [sys.executable, "-c", script, "control", "run"],
+        cwd=tmp_path,
+        env={"PATH": str(tmp_path), "PYTHONPATH": str(Path(__file__).parents[3])},
+        capture_output=True,
+        check=False,
+    )
+
+    assert done.returncode == ours, done.stderr
+    assert b"traceback" not in done.stderr.lower()
+
+
+@pytest.mark.slow
+def test_the_image_gets_the_checkout_as_a_package() -> None:
+    """A dependency of an extra keeps its own condition."""
+    assert {"reprise.pth", "reprise/api.py", "reprise/packages/cluster/image/Dockerfile"} < {
+        *program_files()
+    }
+    assert b"!= 'aarch64') and extra == 'systems'\n" in b"".join(library_files().values())
+
+
+def test_only_a_refusal_that_it_would_end_names_it() -> None:
+    """It has no other processor."""
+    assert remedies_for(HostUnfit("no root", "sudo")) == f"sudo, or {CONTROL_INSTEAD}"
+    assert remedies_for(WorldUnavailable("not x86-64")) == ""
+
+
+def test_advice_from_inside_works_outside(monkeypatch) -> None:
+    """A package must go into the image, and no command gets the word control twice."""
+    for module in ("cluster.systems.missing_library", "commands.campaign.run.world_errors"):
+        monkeypatch.setattr(f"{module}.IN_CONTROL_CONTAINER", True)
+    for module in ("cluster.systems.missing_library", "cluster.command_name"):
+        monkeypatch.setattr(f"{module}.CALLED", "reprise control")
+
+    remedy = remedies_for(HostUnfit("no tool", "apt-get install tool"))
+
+    assert remedy == "reprise control --install 'apt-get install tool' ..."
+    for command in ("./reprise replay x", "reprise control replay x"):
+        assert command_name.as_called(command) == "reprise control replay x"
+
+
+def test_the_project_is_never_mounted_in_the_volume(monkeypatch) -> None:
+    """Removing the volume would delete it."""
+    monkeypatch.setenv(VOLUME, "/volume")
+    monkeypatch.setenv(FOLDERS, '["/people/me/project"]')
+
+    assert EnginePaths().of("/people/me/project/db") == "/people/me/project/db"
+    with pytest.raises(WorldMissing, match="--share"):
+        EnginePaths().of("/people/me")
+
+
+def folder_of(path: Path, user: int, group: int) -> Path:
+    path.mkdir()
+    os.chown(path, user, group)
+    return path
+
+
+@as_root
+def test_the_user_gets_only_what_a_container_has_made(tmp_path: Path) -> None:
+    """Older files, those of sudo and of a database, and the targets of links keep their owners."""
+    store = folder_of(tmp_path / "store", 0, GROUP)
+    node = folder_of(store / "n1", 10001, 10001)
+    of_sudo, database = folder_of(tmp_path / "sudo", 0, 0), folder_of(tmp_path / "db", 999, GROUP)
+    (link := node / "link").symlink_to(of_sudo)
+
+    hand_over(tmp_path, OWNER, time.time() + 60)
+    assert store.stat().st_uid == 0
+    assert hand_over(tmp_path, OWNER, 0) == []
+
+    owners = [path.lstat().st_uid for path in (store, node, link, of_sudo, database)]
+    assert owners == [USER, USER, USER, 0, 999]
+
+
+@as_root
+def test_files_keep_their_owners_while_another_container_works(tmp_path: Path) -> None:
+    """Its nodes could no longer write."""
+    project, notes, said = folder_of(tmp_path / "project", *OWNER), tmp_path / "notes", []
+
+    with writing_for(OWNER, [str(project)], notes, said.append):
+        with writing_for(OWNER, [str(project)], notes, said.append):
+            store = folder_of(project / "store", 0, GROUP)
+        assert (store.stat().st_uid, len(said)) == (0, 1)
+
+    assert (store.stat().st_uid, [*notes.iterdir()]) == (USER, [])
