@@ -1,7 +1,7 @@
 """A member of the group docker, who is not root, works in the control container.
 
 The tests are root, so that they can be that user, and see what is left on the machine. The user
-must be able to read the checkout and its Python.
+must be able to read the checkout and its Python, and the engine must allow ``--privileged``.
 """
 
 from __future__ import annotations
@@ -90,6 +90,7 @@ class Project:
 
         assert process.returncode == exit_code, output
         assert self.files_of_others() == ""
+        assert (self.folder / "store.py").exists()
         return output
 
     def files_of_others(self) -> str:
@@ -151,7 +152,7 @@ def test_a_search_of_a_python_program_prints_commands_that_work(project: Project
     output = project.run(f"{control} search {POWER_LOSSES} --world {world} --jobs 1", 1)
 
     assert "not fsynced" in output
-    printed = re.findall(rf"{re.escape(control)} (?:replay|run --scenario) \S+", output)
+    printed = re.findall(rf"{re.escape(control)} replay .+", output)
     again = project.run(printed[0], 1)
     assert ("byte for byte" if world == "sim" else "INVALID") in again
 
@@ -228,4 +229,4 @@ def test_a_wheel_without_extras_is_enough(project: Project) -> None:
         output = project.run(f"{control} run {POWER_LOSSES} --seed 0 --world docker", 1)
 
     assert "not fsynced" in output
-    assert f"{control} run --scenario" in output
+    assert f"{control} replay" in output

@@ -61,7 +61,8 @@ def shared_folders(wanted: Iterable[PurePath]) -> list[str]:
     """Return the folders to mount: those that are not in another. Raises UserMistake."""
     folders: list[str] = []
     for folder in sorted(wanted):
-        if any(PurePath(needed).is_relative_to(folder) for needed in _NEEDED):
+        is_in_volume = any(map(folder.is_relative_to, (STATE, VOLUME_IN_USE)))
+        if is_in_volume or any(PurePath(needed).is_relative_to(folder) for needed in _NEEDED):
             raise UserMistake(
                 f"the control container cannot share {folder}, because it needs its own; "
                 "use a folder of your project"
@@ -109,7 +110,9 @@ def run_options(
         _mount("bind", "/sys/fs/cgroup", "/sys/fs/cgroup"),
         _mount("bind", volume_path, STATE, "bind-propagation=rshared"),
         _mount("volume", volume, VOLUME_IN_USE),
-        f"--volume={_TEMPORARY}",  # runs put overlays there, which cannot lie on an overlay
+        # Runs put overlays there, which cannot lie on an overlay. It must not be a volume: the
+        # engine would see a project that is mounted below it, and delete that with the volume.
+        f"--tmpfs={_TEMPORARY}:exec,mode=1777",
         *(_mount("bind", folder, folder) for folder in request.folders),
     ]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import os
+import re
 import subprocess
 import sys
 import time
@@ -21,6 +22,7 @@ from commands.campaign.control.ownership import hand_over, writing_for
 from commands.campaign.control.request import Request, passed_variables, run_options, shared_folders
 from commands.campaign.run.world_errors import remedies_for
 from commands.cli import main
+from harness.errors import UserMistake
 from tests.unit.cli.test_other_systems import MACOS
 
 USER, GROUP = OWNER = (4711, 4712)
@@ -38,6 +40,19 @@ def test_variables_of_the_machine_stay_outside() -> None:
     machine = dict.fromkeys(["PATH", "TMPDIR", "DOCKER_HOST", "PYTHONPATH", "LC_CTYPE"], "x")
 
     assert passed_variables(own | machine) == own
+
+
+def test_no_folder_of_the_user_can_lie_in_a_volume() -> None:
+    """Docker would delete its files with the volume."""
+    request = Request(arguments=[], variables={}, folders=[], user=1, group=2)
+    options = run_options(request, working_folder="/p", socket="/s", volume="v", volume_path="/v")
+
+    places = re.findall(r"(?:--volume=|source=/?v,target=)([^, ]+)", " ".join(options))
+
+    assert places
+    for place in places:
+        with pytest.raises(UserMistake, match="cannot share"):
+            shared_folders([PurePath(place, "project")])
 
 
 def test_docker_gets_any_folder_and_no_variable() -> None:
