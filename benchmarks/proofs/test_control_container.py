@@ -153,7 +153,7 @@ def test_a_search_of_a_python_program_prints_commands_that_work(project: Project
 
     assert "not fsynced" in output
     printed = re.findall(rf"{re.escape(control)} replay .+", output)
-    again = project.run(printed[0], 1)
+    again = project.run(printed[0])
     assert ("byte for byte" if world == "sim" else "INVALID") in again
 
 

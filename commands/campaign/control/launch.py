@@ -34,7 +34,7 @@ from commands.campaign.control.request import (
 from harness.errors import RunFailed, UserMistake
 
 _SUPERVISOR: Final = ("-P", "-m", "commands.campaign.control.supervisor")
-_NOT_STARTED: Final = (1, 125, 126, 127)
+_OF_DOCKER: Final = (1, 125, 126, 127)
 """Exit codes of ``docker run`` itself."""
 _OF_REPRISE: Final = (0, INVALID, 2, 130, 254, 255)
 
@@ -103,8 +103,8 @@ def run_in_container(
     )
     command = ["docker", "run", *options, "--entrypoint=python", image, *_SUPERVISOR]
     code = _attend(command, request)
-    if code in _NOT_STARTED:
-        raise UserMistake("Docker could not run the control container; its reason stands above")
+    if code in _OF_DOCKER:
+        raise UserMistake("`docker run --privileged` has failed; its reason stands above")
     if code not in _OF_REPRISE:
         is_clean = _attend(command, msgspec.structs.replace(request, arguments=[])) == 0
         rest = "what it left is undone" if is_clean else "the next one undoes what it left"
