@@ -122,8 +122,13 @@ def test_commands_in_the_documents_have_their_options() -> None:
     for page, match in found(r"^ *(?:\$ )?(?:\./)?reprise ([a-z]+.*)$"):
         words = re.split(r" {2,}|#", match[1])[0].split()
         assert words[0] in COMMANDS, f"{page}: {match[0]}"
-        unknown = {*re.findall(r"(?<![\w-])--[a-z-]+", " ".join(words))} - options_of(words)
-        wrong += [f"{page}: {match[0].strip()}: {option}" for option in unknown]
+        parts = [words]
+        if words[0] == "control":  # another command follows its options
+            inner = next(at for at, word in enumerate(words) if at and word in COMMANDS)
+            parts = [words[:inner], words[inner:]]
+        for part in parts:
+            unknown = {*re.findall(r"(?<![\w-])--[a-z-]+", " ".join(part))} - options_of(part)
+            wrong += [f"{page}: {match[0].strip()}: {option}" for option in unknown]
 
     assert wrong == []
 

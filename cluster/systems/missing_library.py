@@ -9,19 +9,20 @@ from contextlib import contextmanager
 from importlib.util import find_spec
 from pathlib import Path
 
-from cluster.command_name import CALLED, IN_CONTROL_CONTAINER
+CONTROL_FILE = Path(sys.prefix, "control-command")
+"""In the control container: the words that start it. A file, since checkers read no variables."""
 
 
 def installing_here(command: str) -> str:
     """Return what the user types so that a `command` of apt or pip installs where Reprise runs."""
-    if IN_CONTROL_CONTAINER and command.startswith(("apt-get ", "apt ", "pip ")):
-        return f"{CALLED} --install {shlex.quote(command)} ..."
+    if CONTROL_FILE.exists() and command.startswith(("apt-get ", "apt ", "pip ")):
+        return f"{CONTROL_FILE.read_text()} --install {shlex.quote(command)} ..."
     return command
 
 
 def install_command(requirement: str) -> str:
     """Return the command that installs `requirement` where Reprise is installed."""
-    if IN_CONTROL_CONTAINER:
+    if CONTROL_FILE.exists():
         return installing_here(f"pip install {requirement}")
     is_checkout = Path(sys.prefix, "made-from-requirements.lock").exists()
     if is_checkout and requirement.startswith("reprise-harness["):

@@ -16,6 +16,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from cluster.command_name import CONTROL_COMMAND
+from cluster.systems.missing_library import CONTROL_FILE
 from cluster.worlds.control_container import STATE
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.orphans import adopt_orphans, kill_children, reap_orphans, wait_for
@@ -43,6 +45,7 @@ def main() -> int:
         DOCKER_CONFIG=f"{STATE}/docker",
     )
     try:
+        CONTROL_FILE.write_text(request.variables[CONTROL_COMMAND], errors="replace")
         _arrange_mounts()
         _clean_up()
         owner = (request.user, request.group)

@@ -129,12 +129,12 @@ def test_only_a_refusal_that_it_would_end_names_it() -> None:
     assert remedies_for(WorldUnavailable("not x86-64")) == ""
 
 
-def test_advice_from_inside_works_outside(monkeypatch) -> None:
+def test_advice_from_inside_works_outside(monkeypatch, tmp_path) -> None:
     """A package must go into the image, and no command gets the word control twice."""
-    for module in ("cluster.systems.missing_library", "commands.campaign.run.world_errors"):
-        monkeypatch.setattr(f"{module}.IN_CONTROL_CONTAINER", True)
-    for module in ("cluster.systems.missing_library", "cluster.command_name"):
-        monkeypatch.setattr(f"{module}.CALLED", "reprise control")
+    (tmp_path / "command").write_text("reprise control")
+    monkeypatch.setattr("cluster.systems.missing_library.CONTROL_FILE", tmp_path / "command")
+    monkeypatch.setattr("commands.campaign.run.world_errors.IN_CONTROL_CONTAINER", True)
+    monkeypatch.setattr(command_name, "CALLED", "reprise control")
 
     remedy = remedies_for(HostUnfit("no tool", "apt-get install tool"))
 
