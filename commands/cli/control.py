@@ -17,7 +17,7 @@ _ONLY_OUTSIDE = ("control", "fetch", "test")
 @click.command(
     name="control",
     cls=Command,
-    example="control run --world docker",
+    example="control run",
     context_settings={"allow_interspersed_args": False},
 )
 @click.option(
