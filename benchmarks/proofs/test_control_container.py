@@ -1,7 +1,7 @@
 """A member of the group docker, who is not root, works in the control container.
 
 The tests are root, so that they can be that user, and see what is left on the machine. The user
-must be able to read the checkout and its Python, and the engine must allow ``--privileged``.
+must be able to read the checkout and its Python.
 """
 
 from __future__ import annotations

@@ -104,7 +104,7 @@ def run_in_container(
     command = ["docker", "run", *options, "--entrypoint=python", image, *_SUPERVISOR]
     code = _attend(command, request)
     if code in _OF_DOCKER:
-        raise UserMistake("`docker run --privileged` has failed; its reason stands above")
+        raise UserMistake("Docker cannot start the control container; its reason stands above")
     if code not in _OF_REPRISE:
         is_clean = _attend(command, msgspec.structs.replace(request, arguments=[])) == 0
         rest = "what it left is undone" if is_clean else "the next one undoes what it left"

@@ -25,6 +25,8 @@ VOLUME_IN_USE: Final = "/run/reprise-volume"
 INVALID: Final = 101
 """The container's exit code in place of 1, with which Docker's client and Python also fail."""
 
+_CAPABILITIES: Final = ("SYS_ADMIN", "NET_ADMIN", "SYS_PTRACE", "SYS_NICE")
+"""``--privileged`` would ask for all, and fails on an engine that lacks one of them."""
 _TEMPORARY: Final = "/tmp"  # noqa: S108 - of the container
 _OF_THE_IMAGE: Final = ("/bin", "/dev", "/etc", "/lib", "/opt/reprise", "/sbin", "/usr")
 _NEEDED: Final = (*_OF_THE_IMAGE, "/proc", "/sys", "/usr/local", _TEMPORARY, STATE, VOLUME_IN_USE)
@@ -101,7 +103,9 @@ def run_options(
         "--log-driver=none",
         f"--label={LABEL}={request.user}",
         # Faults are signals, packet rules, control groups and mounts on the engine's machine.
-        "--privileged",
+        *(f"--cap-add={name}" for name in _CAPABILITIES),
+        *(f"--security-opt={name}=unconfined" for name in ("apparmor", "seccomp", "systempaths")),
+        "--device=/dev/fuse",
         *(f"--{namespace}=host" for namespace in ("pid", "network", "cgroupns", "userns")),
         f"--user=0:{request.group}",  # `ownership` knows new files by this pair
         "--shm-size=1g",
