@@ -263,11 +263,12 @@ def test_the_source_has_each_message_of_the_troubleshooting_page() -> None:
     files = files_below(("cluster", "commands", "harness", "reports", "workloads"))
     sources = [file.read_text(encoding="utf-8") for file in files if file.suffix == ".py"]
 
+    # Parsing every module would take seconds, so the text is searched first.
+    joined = {source: re.sub(r'"\n *f?"', "", source) for source in sources}
+
     def has(source: str, message: str) -> bool:
         parts = message.split(" ... ")
-        # Parsing every module would take seconds. A line break in the source may split one half.
-        halves = message[: len(message) // 2], message[len(message) // 2 :]
-        if not any(all(part.strip() in source for part in half.split(".")) for half in halves):
+        if not all(part in joined[source] for part in parts):
             return False
         strings = "\n".join(strings_of(source))
         return all(part in strings for part in parts)

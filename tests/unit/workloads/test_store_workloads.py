@@ -280,9 +280,9 @@ def test_shared_workloads_fit_the_reference_cluster():
 
 
 def test_documentation_and_help_name_every_workload():
-    """docs/workloads.md has a row for each, and what each is about is a whole sentence."""
+    """The manual has a row for each, and what each is about is a whole sentence."""
     docs = Path(__file__).parents[3] / "docs"
-    page = (docs / "workloads.md").read_text()
+    page = (docs / "workloads.md").read_text() + (docs / "reference-checks.md").read_text()
     shown = CliRunner().invoke(command, ["--help"]).output
     for name, entry in WORKLOADS.items():
         assert f"| `{name}` |" in page
