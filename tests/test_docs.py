@@ -209,7 +209,8 @@ def test_every_command_and_benchmark_is_listed() -> None:
 
 def test_every_nemesis_and_step_is_listed() -> None:
     """Each stands in the first column of a table of faults."""
-    cells = re.findall(r"(?m)^\| (`.*?) \|", prose(ROOT / "docs/faults.md"))
+    pages = prose(ROOT / "docs/faults.md") + prose(ROOT / "docs/reference-faults.md")
+    cells = re.findall(r"(?m)^\| (`.*?) \|", pages)
     listed = {*re.findall(r"`([a-z-]+)", " ".join(cells))}
 
     stored = {*VERBS, *(row.name for row in CATALOGUE if row.name)}
