@@ -63,10 +63,10 @@ def test_an_edited_module_is_named_and_further_seeds_are_tried(reprise, project)
     assert data["differs"] == ["fingerprint"]  # of the logs
     assert text.startswith("INVALID  set on lossy, seed 1\n  ! set: ")
     assert "the program has changed (src/storage/log.py)" in text
-    assert "adding 0" in Path(data["run"], "nodes/n1/node.log").read_text()
+    assert "adding 200000" in Path(data["run"], "nodes/n1/node.log").read_text()
 
     assert reprise("replay", run, "--system", project / "notes.txt")[0] == 254
-    assert "adding 0" in Path(data["run"], "nodes/n1/node.log").read_text()
+    assert "adding 200000" in Path(data["run"], "nodes/n1/node.log").read_text()
 
     mend(project)
     code, text, data = reprise("replay", run, "--times", 3)
