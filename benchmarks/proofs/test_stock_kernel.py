@@ -53,7 +53,7 @@ END
 REDIS = "as_user reprise run set --system redis --seed 0"
 SIMULATE = f"{REDIS} --world sim --nemesis kill,power --time-limit 3"
 EXPLORE = (
-    "as_user reprise explore --prepare 'python3 db.py init {data}' --budget 60s"
+    "as_user reprise explore --prepare 'python3 db.py init {data}' --budget 300s"
     " --run 'python3 db.py load {data}' --check 'python3 db.py verify {data} {output}'"
 )
 MEASURE_PACKETS = (
