@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from harness.checkers.masked_signatures import reads_as
 from harness.checkers.run.circumstances import FAULT_WORDS, REPAIR
 from harness.errors import allowed_names
 
@@ -37,7 +38,8 @@ class Entry(NamedTuple):
         # A repair may discard any amount of data, whichever fault has made it necessary.
         if REPAIR in other.faults - self.faults:
             return False
-        return other.signature in self._signatures() and self.faults <= other.faults
+        is_named = any(reads_as(one, other.signature) for one in self._signatures())
+        return is_named and self.faults <= other.faults
 
     def _signatures(self) -> list[str]:
         # One refusal to start is an exit, a node that does not rejoin (where programs may exit), or

@@ -19,6 +19,7 @@ from cluster.backtraces import Crash
 from cluster.telling_line import signed_message, without_particulars
 from harness.checkers.finding import Finding
 from harness.checkers.invariant_names import CODES, name_of
+from harness.checkers.masked_signatures import reads_as
 
 UNNAMED: Final = "violation"
 """The anomaly of a finding that names no rule."""
@@ -69,7 +70,7 @@ class Cause(msgspec.Struct, frozen=True):
         return (
             self.checker == other.checker
             and self.anomaly in (other.anomaly, found.invariant)
-            and (self.message, self.place) in alike
+            and any(self.place == place and reads_as(self.message, text) for text, place in alike)
             and self.code_point in ("", found.crash_point)
         )
 

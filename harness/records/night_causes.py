@@ -21,6 +21,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.checkers.entries import Entry, escaped, is_covered, parse_entry
+from harness.checkers.masked_signatures import reads_as
 from harness.checkers.signature import EXPLORE, Cause
 from harness.records.confidence import clean_runs_needed
 from harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
@@ -88,13 +89,22 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether `seen` has this signature. One without its message stands for any."""
         if self.example.is_rough and self.example.has(replace(seen.cause, message="", place="")):
             return True
-        return self.example.has(seen.cause) or self.example.has(seen.rough)
+        return self.example.has(seen.cause) or self.is_renamed_to(seen)
+
+    def is_renamed_to(self, seen: SeenCause) -> bool:
+        """Return whether this signature is what an earlier release called `seen`."""
+        return self.example.has(seen.rough) or self.is_masked_in(seen)
+
+    def is_masked_in(self, seen: SeenCause) -> bool:
+        """Return whether `seen` differs only by stars in place of a value that this one quotes."""
+        texts = [one.words for one in (seen.cause, seen.rough) if one]
+        return self.signature not in texts and any(reads_as(self.signature, one) for one in texts)
 
     def once_included(self, seen: SeenCause, program: Program) -> bool:
         """Return whether `seen` was a part of this cause, until signatures told them apart."""
         is_former = seen.rough is not None and seen.rough == self.former
         is_bad = not {program.hash, program.hash_of_parts}.isdisjoint(self.bad_programs)
-        return self.example.has(seen.rough) or (is_former and is_bad)
+        return self.is_renamed_to(seen) or (is_former and is_bad)
 
     def is_accepted_by(self, accept: Sequence[str] | None) -> bool:
         """Return whether these lines accept it. Without lines to compare, it keeps its state."""
@@ -115,7 +125,9 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
         if not seen.is_accepted or self.state == "fixed":
             return True
         shown = {*seen.accept_lines, *_rough_lines(seen)}
-        return {*self.example.accept_lines} <= shown or self.is_accepted_by(accept)
+        lines = self.example.accept_lines
+        are_shown = all(any(reads_as(line, one) for one in shown) for line in lines)
+        return are_shown or self.is_accepted_by(accept)
 
 
 def _rough_lines(seen: SeenCause) -> Sequence[str]:
@@ -156,15 +168,15 @@ def after_night(
     entries = [*(cause.entry for cause in memory.causes), *(one.entry for one in observations)]
     for entry in dict.fromkeys(entries):
         own = [one for one in observations if one.entry == entry]
-        tonight = _EntryNight(night, own, commits.get(entry, ()))
         earlier = memory.of_entry(entry)
+        tonight = _EntryNight(night, own, commits.get(entry, ()), earlier)
         known: dict[Cause, KnownCause] = {}
         for cause in map(tonight.updated, earlier):
             known.setdefault(cause.example.cause, cause)  # two rough ones may turn out to be one
         for observation in own:
             for seen in observation.seen:
                 if not any(_is_listed_as(seen, cause) for cause in known.values()):
-                    first = tonight.first_sighting(seen, observation, earlier)
+                    first = tonight.first_sighting(seen, observation)
                     known[seen.cause] = tonight.updated(first)
         causes += known.values()
         if own and own[-1].commit.id:
@@ -176,7 +188,7 @@ def after_night(
 
 def _is_listed_as(seen: SeenCause, cause: KnownCause) -> bool:
     """A cause that still shows without a place hides none that has one."""
-    return cause.stands_for(seen) and not cause.example.has(seen.rough)
+    return cause.stands_for(seen) and not cause.is_renamed_to(seen)
 
 
 def needed_of_reproducer(cause: KnownCause) -> int:
@@ -201,18 +213,21 @@ class _EntryNight:
     """The observations of one entry in one night."""
 
     def __init__(
-        self, night: str, observations: Sequence[Observation], commits: Sequence[str]
+        self,
+        night: str,
+        observations: Sequence[Observation],
+        commits: Sequence[str],
+        earlier: Sequence[KnownCause],
     ) -> None:
+        self._earlier = earlier
         self._night = night
         self._observations = observations
         self._accept = observations[-1].accept if observations else None
         today = {one.commit.id for one in observations}
         self.good_commit = next((one for one in reversed(commits) if one not in today), "")
 
-    def first_sighting(
-        self, seen: SeenCause, observation: Observation, earlier: Sequence[KnownCause]
-    ) -> KnownCause:
-        """Return a cause that has no history, unless it was a part of an `earlier` one."""
+    def first_sighting(self, seen: SeenCause, observation: Observation) -> KnownCause:
+        """Return a cause that has no history, unless it was a part of an earlier one."""
         cause = KnownCause(
             entry=observation.entry,
             state="accepted" if seen.is_accepted else "new",
@@ -223,7 +238,7 @@ class _EntryNight:
             last_seen=self._moment(observation),
             program=observation.program,
         )
-        for whole in earlier:
+        for whole in self._earlier:
             if whole.once_included(seen, observation.program):
                 state: State = "fixed" if whole.state == "fixed" else "open"
                 return replace(cause, state=state, first_seen=whole.first_seen, fixed=whole.fixed)
@@ -235,7 +250,7 @@ class _EntryNight:
             (seen, observation)
             for observation in self._observations
             for seen in observation.seen
-            if cause.is_shown_by(seen, self._accept)
+            if cause.is_shown_by(seen, self._accept) and not self._is_known_beside(cause, seen)
         ]
         sightings = [one for one in sightings if cause.example.has(one[0].cause)] or sightings
         sightings = [one for one in sightings if not one[0].is_accepted] or sightings
@@ -252,12 +267,17 @@ class _EntryNight:
         marks = (*cause.marks, mark)[-MARKS_KEPT:]
         return replace(cause, marks=marks, problem=next(filter(None, problems), ""))
 
+    def _is_known_beside(self, cause: KnownCause, seen: SeenCause) -> bool:
+        """A signature with stars that has a history of its own is no new name of `cause`."""
+        is_known = any(one.example.has(seen.cause) for one in self._earlier)
+        return is_known and cause.is_masked_in(seen)
+
     def _seen(
         self, cause: KnownCause, sightings: Sequence[tuple[SeenCause, Observation]]
     ) -> KnownCause:
         state = self._state_when_seen(cause, sightings[0][0])
         lines = [line for seen, _ in sightings for line in seen.accept_lines]
-        is_renamed = cause.example.has(sightings[0][0].rough)
+        is_renamed = cause.is_renamed_to(sightings[0][0])
         if is_renamed:
             cause = replace(cause, former=sightings[0][0].rough)
         if state in ("new", "back"):

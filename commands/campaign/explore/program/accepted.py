@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
+from harness.checkers.masked_signatures import reads_as
 from harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause
 from harness.records.accept_file import AcceptFile, entry_in
 from harness.records.crash_causes import CAUSE_KINDS, KINDS_OF_A_CRASH, CrashCause
@@ -112,7 +113,7 @@ def _covers(entry: str, cause: CrashCause) -> bool:
     kind, _, crash = entry.partition(": ")
     rough = crash if kind in KINDS_OF_A_CRASH else entry
     with_message = [one.words for one in (cause.signature, cause.rough) if one]
-    return entry in with_message or rough in cause.rough_entries
+    return any(reads_as(entry, one) for one in with_message) or rough in cause.rough_entries
 
 
 def _line_numbers(lines: Sequence[str]) -> tuple[int, ...]:
