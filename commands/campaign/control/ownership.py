@@ -60,7 +60,7 @@ def _settle(owner: Owner, shared: Sequence[str], notes: Path, say: Callable[[str
 
 
 def hand_over(top: Path, owner: Owner, since_s: float) -> list[Path]:
-    """Give `owner` what a container has made below `top` after `since_s`, with all that is in it.
+    """Give `owner` what a container has made below `top` after `since_s`, also as another user.
 
     No link is followed, and no folder of somebody else is entered. Return the files that failed.
     """
@@ -73,7 +73,8 @@ def hand_over(top: Path, owner: Owner, since_s: float) -> list[Path]:
             try:
                 found = os.lstat(name, dir_fd=descriptor)
                 has_mark = found.st_uid == 0 and found.st_gid in (group, owner[1])
-                is_ours = is_made or (has_mark and found.st_ctime >= since_s)
+                # An old folder also looks new once a name in it changes, but its files do not.
+                is_ours = (is_made or has_mark) and found.st_ctime >= since_s
                 is_open = found.st_uid == owner[0] or found.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
                 if stat.S_ISDIR(found.st_mode) and (is_ours or is_open or found.st_uid == 0):
                     with _opened(name, descriptor) as inner:

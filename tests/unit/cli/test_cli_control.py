@@ -186,3 +186,16 @@ def test_files_keep_their_owners_while_another_container_works(tmp_path: Path) -
         assert (store.stat().st_uid, len(said)) == (0, 1)
 
     assert (store.stat().st_uid, [*notes.iterdir()]) == (USER, [])
+
+
+@as_root
+def test_old_files_keep_their_owners_when_their_folder_gets_a_new_one(tmp_path: Path) -> None:
+    """A folder that a team shares often belongs to root and the user's group."""
+    shared = folder_of(tmp_path / "shared", 0, GROUP)
+    database = folder_of(shared / "db", 999, 999)
+    time.sleep(0.02)  # the times of files are coarse
+    store = folder_of(shared / "store", 0, GROUP)
+
+    hand_over(tmp_path, OWNER, database.stat().st_ctime + 0.001)
+
+    assert [path.stat().st_uid for path in (database, store)] == [999, USER]
