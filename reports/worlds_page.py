@@ -27,6 +27,8 @@ class Part(NamedTuple):
     proved: list[Guarantee]
     faults: str
     link: str
+    link_from_latest: str
+    """A browser does not know that ``STORE/latest`` leads one folder deeper."""
 
 
 def write_worlds_page(summaries: Sequence[Summary], places: Sequence[str]) -> str:
@@ -63,6 +65,7 @@ def write_worlds_page(summaries: Sequence[Summary], places: Sequence[str]) -> st
 
 def _part(summary: Summary, place: str, folder: Path) -> Part:
     finding = next(map(summary_of, summary.evidence), "no checker gave a reason")
+    latest = folder.parent.parent / "latest"
     return Part(
         place=place,
         verdict=verdict_word(summary.valid),
@@ -70,4 +73,5 @@ def _part(summary: Summary, place: str, folder: Path) -> Part:
         proved=guarantees([summary]),
         faults=faults_phrase([summary]),
         link=os.path.relpath(summary.report, folder) if summary.run else "",
+        link_from_latest=os.path.relpath(summary.report, latest) if summary.run else "",
     )

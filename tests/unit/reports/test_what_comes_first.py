@@ -211,3 +211,14 @@ def test_the_folder_of_a_run_has_the_name_of_its_system() -> None:
     file = str(Path(__file__).parents[3] / "examples/applications/outbox/system.py")
 
     assert subject_of(file).run_name(Scenario(workload="jobs", system=file)) == "jobs-shop"
+
+
+def test_the_page_of_two_worlds_has_links_that_hold_from_latest(tmp_path: Path) -> None:
+    """A browser resolves them without following that link."""
+    runs = [tmp_path / "registry" / start for start in ("1", "2")]
+    runs[-1].mkdir(parents=True)
+    parts = [Summary(valid=True).replace(run=str(one), report=f"{one}/r.html") for one in runs]
+
+    page = Path(write_worlds_page(parts, ["seeds", "processes"])).read_text()
+
+    assert 'href="../1/r.html" data-from-latest="../registry/1/r.html"' in page
