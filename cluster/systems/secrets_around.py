@@ -44,12 +44,19 @@ def secrets_around(
     return secrets_among(others, words | in_paths)
 
 
+def kept_variables(system: object) -> list[str]:
+    """Return the variables that a system, or its compose file, lists as no secrets."""
+    deployment = deployment_in(system)
+    in_file = deployment.settings.get("keep_variables", ()) if deployment else ()
+    return [*(getattr(system, "keep_variables", None) or ()), *in_file]
+
+
 def secrets_of_system(system: object, *, with_shell: bool = True) -> Secrets:
     """Return all that is known to be secret before a system, or its class, starts a node."""
-    kept = [*(getattr(system, "keep_variables", None) or ())]
+    kept = kept_variables(system)
     if deployment := deployment_in(system):
         # Its files are sorted out already, but its clients have the whole shell.
-        kept += [*deployment.variables, *deployment.settings.get("keep_variables", ())]
+        kept += deployment.variables
         shown = {one.value for one in deployment.taken if one.is_stored} | {*deployment.containers}
         shell = [pair for pair in os.environ.items() if with_shell and pair[0] not in kept]
         return secrets_of(system).joined(secrets_among(shell, shown))

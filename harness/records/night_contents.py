@@ -32,6 +32,8 @@ class Contents(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Executable or library outside of the project -> its hash."""
     others: dict[str, str] = {}
     """Versions, images and `TRACKED`."""
+    built: list[str] = []
+    """The names of the images that the plan's build makes. Their sources count, not their ids."""
 
     @property
     def hashes(self) -> list[dict[str, str]]:
@@ -55,6 +57,7 @@ class Contents(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
             releases=self.releases | earlier.releases,
             installed=self.installed | earlier.installed,
             others=self.others | earlier.others,
+            built=sorted({*self.built, *earlier.built}),
         )
 
     def _lacks(self, file: str) -> bool:

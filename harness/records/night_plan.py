@@ -49,6 +49,8 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     accepts_all: bool = False
     """Whether all its causes are added to that file."""
     commit: Commit = Commit()
+    built_images: frozenset[str] | None = None
+    """The ids of the images that the plan's build has made tonight; None without a build."""
 
 
 class NightPlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -65,3 +67,5 @@ class NightPlan(msgspec.Struct, frozen=True, kw_only=True):
     webhook: str = ""
     build: str = ""
     """The shell command that builds the user's program."""
+    keep_variables: frozenset[str] = frozenset()
+    """Those that the system of an entry lists as no secrets."""

@@ -14,6 +14,7 @@ import sys
 import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from datetime import datetime
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
@@ -151,6 +152,16 @@ def inspected(image: str) -> Keys | None:
 def build_image(context: str, tag: str, options: Sequence[str]) -> None:
     """Build with Docker's command, which uses BuildKit where it can; its Python library cannot."""
     output_of(["docker", "build", "--force-rm", "--tag", tag, *options, "--", context], IMAGE_S)
+
+
+def images_made_since(began_s: float) -> frozenset[str]:
+    """Return the ids of the images that were built since then. A pulled one is older."""
+    listed = output_of(["docker", "images", "--no-trunc", "--format", "{{.ID}} {{.CreatedAt}}"])
+    return frozenset(
+        image
+        for image, day, clock, zone, *_ in map(str.split, listed.splitlines())
+        if datetime.fromisoformat(f"{day}T{clock}{zone}").timestamp() >= int(began_s)
+    )
 
 
 def _pulled(image: str) -> Keys:

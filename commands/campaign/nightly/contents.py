@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.systems.compose.deployment import BUILT
 from cluster.worlds.hosts.docker.system_image import ImageSource
@@ -45,16 +45,29 @@ def _is_plan(file: Path) -> bool:
     return b"budget" in text and bool(_PLAN.search(text))
 
 
+class PlanBuild(NamedTuple):
+    """The folder in which the plan's build has run, and the ids of the images that it has made."""
+
+    folder: Path
+    images: frozenset[str]
+
+
 class Gatherer:
     """Gathers over the runs of one part of an entry's work."""
 
     def __init__(
-        self, known: Sequence[Contents], ignored: Sequence[Path], written: Iterable[str] = ()
+        self,
+        known: Sequence[Contents],
+        ignored: Sequence[Path],
+        written: Iterable[str] = (),
+        build: PlanBuild | None = None,
     ) -> None:
         """The files of `known` programs are looked at again, even if no run opens them tonight.
         Nothing in the `ignored` paths counts, nor what was `written` tonight or changes later.
         """
-        self._ignored = ignored
+        self._ignored, self._build = ignored, build
+        # A build that finds its image in the cache makes none, so earlier nights tell too.
+        self._built = {name for one in known for name in one.built if build}
         self._known_files = {name for one in known for name in one.files}
         self._written = {*written}
         self._began_ns = time.time_ns()
@@ -79,6 +92,7 @@ class Gatherer:
             releases={module_name(top): release_of(top) for top in tops},
             installed={**self._installed},
             others={**self._others},
+            built=sorted(self._built),
         )
 
     def add_run(self, results: RunResult, project: Project | None) -> None:
@@ -98,18 +112,27 @@ class Gatherer:
             self._others[TRACKED] = tracked
         for name, image in project.deployment.images.items() if project.deployment else ():
             if not (tracked and name.startswith(BUILT)):
-                self._others[f"the image {name}"] = image
+                self._add_named_image(name, image)
 
     def add_images(self, ids: Mapping[ImageSource, str]) -> None:
         """Add the images of a system. Each build gives another id, so its sources count instead."""
         built = set()
         for source, image in ids.items():
             if source.image:
-                self._others[f"the image {source.image}"] = image
+                self._add_named_image(source.image, image)
             elif source.dockerfile:
                 built.add(self._tracked_hash(Path(source.dockerfile).parent) or image)
         if built:
             self._others["the sources of built images"] = digest(sorted(built))
+
+    def _add_named_image(self, name: str, image: str) -> None:
+        build = self._build
+        is_built = build is not None and (image in build.images or name in self._built)
+        if build and is_built and (sources := self._tracked_hash(build.folder)):
+            self._built.add(name)
+            self._others["the sources of the plan's build"] = sources
+        else:
+            self._others[f"the image {name}"] = image
 
     def _add_files(self, project: Project, home: Path) -> None:
         root = Path(project.root)

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import time
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-import msgspec
+from msgspec.structs import replace
 
+from cluster.systems.compose.deployment import deployment_in
+from cluster.systems.compose.engine import images_made_since
+from cluster.systems.secrets_around import kept_variables, secrets_around
+from cluster.systems.system import System
 from commands.campaign.nightly.exploration import request_of
 from commands.campaign.nightly.plan import PlanContext, load_plan, name_and_build
 from commands.campaign.nightly.project import Build, build, commit_of
+from commands.campaign.project.systems import load_system
 from commands.campaign.run.places import Say
 from commands.campaign.subjects.known_names import known
 from harness.errors import UserMistake
@@ -30,6 +37,7 @@ def build_and_load(
         newest.require_no_writer()  # two nights would share one program and one memory
     if build_command:
         notice(f"building: {build_command}")
+    began_s = time.time()
     built = build(build_command, plan.parent) if build_command else Build()
     context = PlanContext(
         known=known(),
@@ -43,6 +51,27 @@ def build_and_load(
             if step.explore is not None:
                 request_of(step)
     except UserMistake as mistake:
+        built = built.masked(secrets_around(plan.parent).mask())
         raise UserMistake(built.failure or str(mistake)) from None
-    steps = tuple(msgspec.structs.replace(step, commit=commit_of(step)) for step in loaded.steps)
-    return msgspec.structs.replace(loaded, steps=steps), built
+    systems = _systems_of(loaded)
+    kept = frozenset(name for system in systems for name in kept_variables(system))
+    images = _built_images(loaded, systems, began_s) if build_command else None
+    steps = tuple(replace(one, commit=commit_of(one), built_images=images) for one in loaded.steps)
+    built = built.masked(secrets_around(plan.parent, kept=kept).mask())
+    return replace(loaded, steps=steps, keep_variables=kept), built
+
+
+def _systems_of(plan: NightPlan) -> list[type[System]]:
+    systems = []
+    for name in dict.fromkeys(one.system for step in plan.steps for one in step.scenarios):
+        with suppress(UserMistake):  # the reference cluster has no class
+            systems.append(load_system(name))
+    return systems
+
+
+def _built_images(plan: NightPlan, systems: list[type[System]], began_s: float) -> frozenset[str]:
+    worlds = {one.world for step in plan.steps for one in step.scenarios}
+    if "docker" in worlds or any(map(deployment_in, systems)):
+        with suppress(ValueError):  # the entry that needs Docker says what is wrong with it
+            return images_made_since(began_s)
+    return frozenset()

@@ -47,7 +47,7 @@ def run_night(
     start_time = now.strftime(START_FORMAT)
     inputs = inputs_of(plan, store)
     night = open_night(store, plan.name, plan.text, int(now.timestamp()), start_time, inputs=inputs)
-    secrets = secrets_around(Path(plan.steps[0].folder))
+    secrets = secrets_around(Path(plan.steps[0].folder), kept=plan.keep_variables)
     with (
         night.writing() as journal,
         masking(night.path, secrets, ("shrink.txt", "steps/*/*.txt")),

@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from commands.campaign.nightly.contents import Gatherer
+from commands.campaign.nightly.contents import Gatherer, PlanBuild
 from commands.campaign.run.places import prepared_image_ids
 from commands.campaign.search.run_record import COUNTED, TRIAL, RunRecord
 from commands.campaign.subjects.catalogue import subject_of
@@ -120,6 +120,7 @@ class Observer:
             [*filter(None, known)],
             never_the_program(step, store),
             _written_so_far(file.parent),
+            None if step.built_images is None else PlanBuild(Path(step.folder), step.built_images),
         )
         self._without_evidence: Counter[str] = Counter()
         self._hits: Counter[tuple[Cause, bool]] = Counter()

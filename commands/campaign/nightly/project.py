@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cluster.systems.secrets_around import secrets_around
+from cluster.masking.mask import Mask
 from commands.campaign.project.keeping import Used, project_of
 from harness.records.night_evidence import Commit, digest
 from harness.records.night_plan import NightPlan, Step
@@ -20,10 +20,22 @@ _LINES_SHOWN: Final = 15
 
 
 class Build(NamedTuple):
-    """What a build has printed, and why it has failed; `failure` is empty if it has not."""
+    """What a build has printed, and how it has ended; `ending` is empty if it has not failed."""
 
     output: str = ""
-    failure: str = ""
+    ending: str = ""
+
+    def masked(self, mask: Mask) -> Build:
+        """Return it without secrets."""
+        return self._replace(output=mask.text(self.output))
+
+    @property
+    def failure(self) -> str:
+        """Why it has failed, with its last lines; empty if it has not."""
+        if not self.ending:
+            return ""
+        last = [f"  {line}" for line in self.output.splitlines()[-_LINES_SHOWN:]]
+        return "\n".join([f"the plan's build {self.ending}, so nothing was tested", *last])
 
 
 def inputs_of(plan: NightPlan, store: Path) -> str:
@@ -69,7 +81,7 @@ def _git(folder: Path, *arguments: str) -> str:
 
 
 def build(command: str, folder: Path) -> Build:
-    """Run the plan's build `command` in `folder`."""
+    """Run the plan's build `command` in `folder`. Its output is not masked yet."""
     # A pipe would stay open as long as a build server that the command has left running.
     with tempfile.TemporaryFile() as log:
         process = subprocess.Popen(
@@ -90,8 +102,4 @@ def build(command: str, folder: Path) -> Build:
                     os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
         log.seek(0)
-        output = secrets_around(folder).mask().text(log.read().decode(errors="replace"))
-    if process.returncode == 0:
-        return Build(output)
-    last = [f"  {line}" for line in output.splitlines()[-_LINES_SHOWN:]]
-    return Build(output, "\n".join([f"the plan's build {ending}, so nothing was tested", *last]))
+        return Build(log.read().decode(errors="replace"), ending if process.returncode else "")

@@ -6,9 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from cluster.systems.compose import engine
 from cluster.worlds.hosts.docker.system_image import ImageSource
 from commands.campaign.nightly import exploration
-from commands.campaign.nightly.contents import Gatherer
+from commands.campaign.nightly.contents import Gatherer, PlanBuild
+from commands.campaign.nightly.loading import build_and_load
 from commands.campaign.project.keeping import Used, project_of
 from harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
 from harness.records.night_contents import Contents
@@ -138,3 +140,44 @@ def test_an_exploration_that_lacked_time_is_not_clean(root, monkeypatch, left_ou
     )
 
     assert exploration._observation(step, found, [], root / "store").search.clean == clean
+
+
+def test_an_image_of_the_plans_build_counts_by_its_sources(root) -> None:
+    """That holds in a night whose build finds it in the cache too. Other images count by id."""
+
+    def tonight(app: str, made: list[str], *known: Contents, redis: str = "7") -> Contents:
+        gatherer = Gatherer(known, [], build=PlanBuild(root, frozenset(made)))
+        gatherer.add_images({ImageSource(image="app"): app, ImageSource(image="redis"): redis})
+        return gatherer.contents()
+
+    subprocess.run(["sh", "-c", "git init -q && git add ."], cwd=root, check=True)
+    first = tonight("1", ["1"])
+
+    assert tonight("2", ["2"], first) == tonight("2", [], first) == first
+    assert tonight("2", ["2"], first, redis="8").differs_from(first)
+    write(root, "app/api.py", "fix")
+    assert tonight("3", ["3"], first).differs_from(first)
+
+
+def test_an_image_that_a_build_has_only_pulled_is_not_its_own(monkeypatch) -> None:
+    """Docker prints local times."""
+    listed = "built 1970-01-01 01:01:40 +0100 CET\npulled 1970-01-01 01:01:39 +0100 CET\n"
+    monkeypatch.setattr(engine, "output_of", lambda _command: listed)
+
+    assert engine.images_made_since(100.5) == {"built"}
+
+
+def test_the_output_of_a_build_shows_the_variables_that_a_system_keeps(root, monkeypatch) -> None:
+    """Others are masked, also in the words of its failure."""
+    monkeypatch.setenv("LISTED", "dummy-1a2b3c4d")
+    monkeypatch.setenv("OTHER", "dummy-5e6f7g8h")
+    keys = 'command = ["true"]\nprotocol = "etcd"\nkeep_variables = ["LISTED"]'
+    write(root, "db.toml", f"[system]\n{keys}")
+    plan = 'name = "n"\nbuild = "echo $LISTED $OTHER; false"\n[[entries]]\nname = "e"\n'
+    plan += 'search = "set"\nbudget = "1m"\nscenario.system = "./db.toml"'
+
+    loaded, built = build_and_load(root / "plan", plan, root / "store", {}, print)
+
+    assert built.output == "dummy-1a2b3c4d ***\n"
+    assert built.failure.endswith("dummy-1a2b3c4d ***")
+    assert loaded.keep_variables == {"LISTED"}
