@@ -117,7 +117,11 @@ class DescribedService(Service):
         """The protocol of a service that has one, with the options of this run."""
         assert self.stated_protocol is not None
         return replace(
-            self.stated_protocol, options=self.options, value_bytes=self.value_bytes, slow=self.slow
+            self.stated_protocol,
+            options=self.options,
+            value_bytes=self.value_bytes,
+            slow=self.slow,
+            probes_login=self.probes_login,
         )
 
     def prepare(self, node: Node) -> None:

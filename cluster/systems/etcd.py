@@ -178,6 +178,10 @@ class Client:
         if not (await self.ask("maintenance/status", {})).get("leader"):
             raise ConnectionError("there is no leader")
 
+    async def probe_login(self) -> None:
+        """Raise an exception if keys need a login. The status needs none, and this no quorum."""
+        await self.ask("kv/range", {"key": self._key("none"), "serializable": True})
+
     async def setup(self) -> None:
         """Nothing has to be created."""
 

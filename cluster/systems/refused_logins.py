@@ -8,7 +8,7 @@ _WORDS: Final = {
     "postgresql": 'authentication failed|no pg_hba.conf entry|role ".*" does not exist',
     "mysql": "Access denied for user|is not allowed to connect",
     "mongodb": "Authentication failed",
-    "etcd": "authentication failed",
+    "etcd": "authentication failed|user name is empty",
     "nats": "Authorization Violation",
     "rabbitmq": "ACCESS_REFUSED|NOT_ALLOWED",
 }

@@ -111,4 +111,5 @@ def make_services(system: System) -> dict[str, Service]:
     for service in further.values():
         service.options = system.options
         service.value_bytes, service.slow = system.value_bytes, system.slow
+        service.probes_login = system.probes_login
     return {**further, OWN: system}

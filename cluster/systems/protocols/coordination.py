@@ -31,6 +31,12 @@ class Etcd(ConnectsLater):
     def unconnected(self, node: Node) -> etcd.Client:
         return etcd.Client(node, value_bytes=self.value_bytes, prefix=self.prefix, login=self.login)
 
+    async def ready(self, node: Node) -> None:
+        async with aclosing(self.unconnected(node)) as client:
+            await client.ready()
+            if self.probes_login and "password" not in self.login:
+                await client.probe_login()
+
     async def term(self, node: Node) -> int:
         async with aclosing(await self.client(node)) as client:
             status = await client.ask("maintenance/status", {})

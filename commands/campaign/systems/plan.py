@@ -60,6 +60,7 @@ from harness.scenario import (
     NO_NEMESIS,
     PROFILE,
     SECONDS_MAX,
+    STORY_RULES,
     TRIAL,
     WORKLOAD_RULES,
     Scenario,
@@ -188,6 +189,7 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
     system = with_options(kind, own)
     for name in TIMES.keys() & rest.keys():
         setattr(system, name, rest[name])
+    system.probes_login = scenario.rules >= STORY_RULES
     if isinstance(system, Shipped):
         system.meets_zeros = scenario.zeros
     containers = containers_of(system) if scenario.world == "docker" else {}

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster.systems import etcd
 from cluster.systems.compose.composed import composed
 from cluster.systems.compose.logins import login_of, password_files
 from cluster.systems.compose.printed_yaml import read_printed
@@ -21,8 +22,9 @@ from cluster.systems.services import tells_leader
 from cluster.systems.system import Node, Service
 from cluster.weakness import known_as
 from commands.campaign.systems.known_client import known_methods
+from commands.campaign.systems.plan import system_with_options
 from commands.campaign.systems.went_through import left_out, went_through
-from harness.scenario import Scenario
+from harness.scenario import STORY_RULES, WORKLOAD_RULES, Scenario
 
 LOSS = "set: acknowledged-survives (lost); after: a power loss"
 
@@ -260,3 +262,22 @@ def test_host_gateway_is_named_as_without_effect():
     """An address is honoured."""
     assert "host-gateway" in deployment("redis", extra_hosts=["host=host-gateway"]).notes[0]
     assert not deployment("redis", extra_hosts=["host=10.0.0.1"]).notes
+
+
+def test_an_etcd_that_demands_a_login_is_not_ready_without_one(monkeypatch):
+    """Under earlier rules it is asked only for its status, so that stored runs replay."""
+
+    async def ask(_client, what, _body):
+        if what != "maintenance/status":
+            raise RuntimeError("etcdserver: user name is empty")
+        return {"leader": "1"}
+
+    def ready(rules):
+        scenario = Scenario(workload="set", options={WORKLOAD_RULES: rules})
+        asyncio.run(system_with_options(system("etcd"), scenario).ready(node("db")))
+
+    monkeypatch.setattr(etcd.Client, "ask", ask)
+
+    ready(STORY_RULES - 1)
+    with pytest.raises(RuntimeError, match=LOGIN_REFUSED):
+        ready(STORY_RULES)
