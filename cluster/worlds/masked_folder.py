@@ -14,7 +14,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
 from cluster.masking.in_force import lift, mask_error, put_in_force
@@ -100,7 +100,7 @@ def mask_folder(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN) -
     # Stars may break a checksum of the evidence, which only a real password is worth.
     of_binary = Mask(one for one in secrets.passwords if not is_ordinary(one))
     tops = [top for pattern in places for top in run.glob(pattern) if not top.is_symlink()]
-    for file in (*tops, *(file for top in tops for file in _files_below(top))):
+    for file in (file for top in tops for file in _readable_paths(top)):
         with suppress(FileNotFoundError, PermissionError):  # another user's cannot be uploaded
             if stat.S_ISREG(file.lstat().st_mode) and file.name != TIMES:
                 is_log = file in tops or file.parent.parent == run / "nodes"
@@ -118,10 +118,25 @@ def mask_abandoned(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN
     mask_folder(run, secrets, places)
 
 
-def _files_below(top: Path) -> Iterator[Path]:
-    for folder, below, names in os.walk(top):
-        below[:] = [name for name in below if not os.path.ismount(Path(folder, name))]
-        yield from (Path(folder, name) for name in names)
+def _readable_paths(top: Path) -> Iterator[Path]:
+    """Yield `top` and all below it. What a node has locked its owner out of is opened meanwhile,
+    because `make_portable` later opens it for good.
+    """
+    pending = [top]
+    with ExitStack() as modes:
+        while pending:
+            path = pending.pop()
+            with suppress(OSError):  # it has vanished, or is another user's
+                mode = path.lstat().st_mode
+                is_folder = stat.S_ISDIR(mode)
+                if stat.S_ISLNK(mode) or (is_folder and path != top and os.path.ismount(path)):
+                    continue
+                if not os.access(path, os.R_OK | os.X_OK if is_folder else os.R_OK):
+                    path.chmod(mode | (stat.S_IRWXU if is_folder else stat.S_IRUSR))
+                    modes.callback(path.chmod, mode)
+                if is_folder:
+                    pending += path.iterdir()
+                yield path
 
 
 def _mask_file(file: Path, of_text: Mask, of_binary: Mask) -> None:
