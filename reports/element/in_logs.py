@@ -37,5 +37,5 @@ def last_lines(log: NodeLog, until_ns: int, verb: str) -> list[Step]:
     return [
         Step(max(0, log.time_of(offset)), log.node, LOG, f"{verb}: {line_text(data)}")
         for offset, data in log.before(log.offset_at(until_ns), _LAST_LINES)
-        if data.strip()
+        if data.strip(b" \t\r\n^~-=*")  # rulers and the marks of a traceback say nothing
     ]

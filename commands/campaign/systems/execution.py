@@ -105,7 +105,8 @@ def check_system(scenario: Scenario) -> None:
         raise UserMistake("groups: only the reference cluster has several Raft groups")
     if kind.nodes == 1 < scenario.nodes:
         raise UserMistake(f"{name_of(kind)} is no cluster: it has one node, not {scenario.nodes}")
-    if not kind.port and kind.ready is System.ready:
+    # The clients of a worker talk to its queue, which is a further service.
+    if not kind.port and kind.ready is System.ready and not kind.services:
         raise UserMistake(
             f"{name_of(kind)} has no port: set the attribute port, where clients connect"
         )
