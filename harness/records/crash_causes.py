@@ -36,7 +36,7 @@ FOR_LACK_OF_TIME = "for lack of time"
 CAUSE_KINDS: Final = (*KINDS_OF_A_CRASH, NOT_HANDLED, NO_RECOVERY)
 
 STATE_KINDS: Final = {
-    "kill": "of a kill or with everything kept",
+    "kill": "with no write lost",
     "nothing": "with nothing kept",
     "torn": "with a torn write",
     "single": "with one loss",

@@ -247,6 +247,9 @@ class Stories:
         elif any(operation.kind in SYNCS for operation in between):
             reason = "the syncs between them cover something else"
         cure = f"sync {_to_sync(lost)} after the {lost.kind}"
+        before = self._operations[state.lost[-1] - 1] if state.lost[-1] else lost
+        if (lost.kind, before.kind, before.path) == ("write", "fsync", lost.path):
+            cure += "; if the fsync just before it was meant for that, flush the buffer first"
         kind = NOT_SYNCED if last.kind == "output" else REORDERED
         return kind, f"{reason}: {cure}"
 

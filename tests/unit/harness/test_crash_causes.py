@@ -81,6 +81,18 @@ def test_a_missing_sync_is_one_cause_however_often_it_fails():
     assert causes(appends(sync=True), has_all) == []
 
 
+def test_a_write_just_after_its_fsync_may_lack_a_flush():
+    """In the source, such a write stands before the fsync."""
+    script = Script(log=b"")
+    script.fsync("log")
+    script.write("log", 0, b"a")
+    script.print("a")
+
+    [(_, _, advice)] = causes(script, has_all)
+
+    assert advice.endswith("flush the buffer first")
+
+
 def test_a_header_before_its_data_is_reordered():
     """The operation that is kept is the one with which the failures begin."""
     script = Script(db=bytes(PAGE), trace=b"")
