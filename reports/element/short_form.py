@@ -19,6 +19,10 @@ def short_story(card: Card) -> list[str]:
         return []
     fault = next((line for line in lines if line.is_nearest_fault), lines[-1])
     request = next((line for line in lines if line.sign in _OUTCOMES), None)
+    if request and fault.at_us < request.at_us and card.lines[0].sign == "invoke":
+        # Its late answer alone would suggest that the request came after the fault.
+        request = card.lines[0]
+        lines.insert(0, request)
 
     def rank(line: Line) -> tuple[int, int]:
         distance_us = abs(line.at_us - fault.at_us)

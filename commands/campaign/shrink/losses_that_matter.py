@@ -101,4 +101,5 @@ def _losses(trace: Sequence[Event]) -> Iterator[tuple[Losable, str]]:
     for event in events:
         for path in event.names:
             kind = file_kind(path.rpartition("/")[2])
-            yield ("name", kind), f"the change of the name {path} on {event.node}"
+            words = f"the change of the name {path} on {event.node} (its folder was not fsynced)"
+            yield ("name", kind), words

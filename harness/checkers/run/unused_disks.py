@@ -13,7 +13,10 @@ from harness.checkers.run.fault_effects import effects_of, may_use_disk
 from harness.checkers.traits import Traits
 
 NOT_FSYNCED = "not_fsynced"
-SYNCFS = "syncfs and sync store nothing on a mounted disk: see Limits in docs/power-loss.md"
+SYNCFS = (
+    "if your program uses them, syncfs and sync store nothing on a mounted disk: "
+    "see Limits in docs/power-loss.md"
+)
 """The limit that can explain lost data of a correct program."""
 FILES = "files"
 """In the final state of a node: whether its disk has a file that is not empty."""
