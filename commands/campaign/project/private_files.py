@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from fnmatch import fnmatch
 from functools import cache
@@ -20,6 +21,11 @@ _OF_KEYS: Final = (
     *(".netrc", ".pgpass", ".npmrc", ".pypirc", ".git-credentials"),
     *("*.key", "*.pem", "*.p12", "*.jks", "id_*sa", "id_ed25519"),
 )
+_OF_LOGINS: Final = re.compile(
+    r"(?i)(.*[._-])?(credentials?|secrets?|passwords?|token|service[_-]?account)"
+    r"(([._-].*)?\.(json|ya?ml|toml|ini|cfg|conf|txt|properties))?"
+)
+"""Data files that nodes open. Source files with such names are parts of the program."""
 
 
 def is_named_like_a_key(file: str) -> bool:
@@ -52,6 +58,8 @@ def private_among(
 
 
 def _has_private_name(file: Path) -> bool:
+    if _OF_LOGINS.fullmatch(file.name):
+        return True
     return any(fnmatch(file.name, pattern) for pattern in (*FILES_OF_VARIABLES, *_OF_KEYS))
 
 
