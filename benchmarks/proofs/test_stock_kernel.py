@@ -58,7 +58,8 @@ EXPLORE = (
 )
 MEASURE_PACKETS = (
     "python3 -m pytest /opt/reprise/tests/real/test_host_network.py"
-    " -k 'delay_holds or doubled or left_behind or without_br_netfilter'"
+    " -k 'delay_holds or doubled or left_behind or without_br_netfilter"
+    " or burst or full_queue or killed_harness or daemon'"
 )
 
 
@@ -84,7 +85,7 @@ CASES = {
             0,
             VALID + ".*modules: sch_netem xt_NFQUEUE\n",
         ),
-        "netem": Case(f"{MEASURE_PACKETS} && modules", 0, "4 passed.*modules: sch_netem"),
+        "netem": Case(f"{MEASURE_PACKETS} && modules", 0, "8 passed.*modules: sch_netem"),
         "redis-sim": Case(SIMULATE, 0, VALID),
         "explore": Case(EXPLORE, 1, "INVALID.*fsync"),
         "doctor": Case(

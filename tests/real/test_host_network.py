@@ -27,6 +27,7 @@ from cluster.worlds.linux.programs import LocalRunner
 from cluster.worlds.linux.repair_journal import ChangeLog, repair
 from cluster.worlds.network.faults import HostNetwork, NodeInterface
 from cluster.worlds.network.links_rates import has_netem
+from cluster.worlds.network.sender_queues import SenderQueues
 from cluster.worlds.world import LinkFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -67,9 +68,9 @@ def rules_of(lab: NamespaceLab) -> str:
     """Everything that could hold packets up in the lab."""
     inside = ("nsenter", f"--net={lab.hub}")
     text = run(*inside, "nft", "list", "tables", "bridge")
-    text += "".join(
-        line for line in run(*inside, "iptables-save").splitlines() if line.startswith("-A")
-    )
+    for namespace in (lab.hub, *(place.namespace for place in lab.places.values())):
+        rules = run("nsenter", f"--net={namespace}", "iptables-save")
+        text += "".join(line for line in rules.splitlines() if line.startswith("-A"))
     for place in lab.places.values():
         text += run("nsenter", f"--net={place.namespace}", "tc", "qdisc", "show", "dev", "eth0")
     return text
@@ -140,8 +141,9 @@ def test_delay_holds_each_packet_as_long(lab: NamespaceLab, network: HostNetwork
 
 def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: HostNetwork) -> None:
     """Of 500 packets about a tenth is lost, a tenth comes twice, many overtake; the daemon counted
-    the same, unless netem has done it.
+    the same. Of netem only the losses are counted.
     """
+    network.swallowed()
     before = network.packets()
     fault = LinkFault(delay_ns=5 * MS, jitter_ns=20 * MS, loss=0.1, duplication=0.1)
     network.degrade([("n1", "n2")], fault)
@@ -151,9 +153,40 @@ def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: Host
     lost, doubled = 500 - len(set(came)), len(came) - len(set(came))
     counted = (counts.lost - before.lost, counts.doubled - before.doubled)
     assert counted == ((0, 0) if has_netem(LocalRunner()) else (lost, doubled))
+    assert network.swallowed()["links"] == lost
     assert 20 <= lost <= 85
     assert 20 <= doubled <= 85
     assert sum(first > second for first, second in pairwise(came)) > 50
+
+
+def test_a_delay_loses_nothing_of_a_burst(lab: NamespaceLab, network: HostNetwork) -> None:
+    """By default netem has room for only 1,000 packets."""
+    network.degrade([("n1", "n2")], LinkFault(delay_ns=3600 * 1000 * MS))
+    network.swallowed()
+    send_burst(lab, 1500)
+
+    assert network.swallowed()["links"] == 0
+
+
+def test_what_a_full_queue_drops_is_counted(lab: NamespaceLab, network: HostNetwork) -> None:
+    """So are the packets that it still holds at the healing."""
+    network.degrade([("n1", "n2")], LinkFault(bandwidth_bps=1000))
+    network.swallowed()
+    send_burst(lab, 1500)
+    overflow = network.swallowed()["links"]
+    network.heal()
+
+    assert 400 < overflow <= 500
+    assert 950 < network.swallowed()["links"] <= 1000
+
+
+def send_burst(lab: NamespaceLab, packets: int) -> None:
+    """From n1 to n2, with many sockets: each blocks while too many of its packets are held."""
+    with lab.socket("n2") as receiver:
+        for _ in range(packets // 50):
+            with lab.socket("n1") as sender:
+                for _ in range(50):
+                    sender.sendto(bytes(500), receiver.getsockname())
 
 
 def test_packets_are_held_without_br_netfilter(
@@ -230,9 +263,11 @@ def test_nothing_is_left_behind(lab: NamespaceLab, tmp_path: Path) -> None:
 KILLED = """
 import os, signal, sys
 from pathlib import Path
+from cluster.worlds.network import faults
 from cluster.worlds.network.faults import HostNetwork, NodeInterface
 from cluster.worlds.linux.repair_journal import ChangeLog
 from cluster.worlds.world import LinkFault
+faults.has_netem = lambda run: False
 directory, hub, *words = sys.argv[1:]
 places = {}
 for word in words:
@@ -276,17 +311,21 @@ def test_what_a_killed_harness_left_is_repaired(lab: NamespaceLab, tmp_path: Pat
 
 
 def test_a_daemon_that_exited_is_reported_and_still_cleaned_up(
-    lab: NamespaceLab, tmp_path: Path
+    lab: NamespaceLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Traffic flows past a dead daemon, so the fault did not happen: the world fails, and
     everything is undone all the same.
     """
+    monkeypatch.setattr("cluster.worlds.network.faults.has_netem", lambda _run: False)
     before = rules_of(lab)
     changes = ChangeLog(tmp_path, "run")
     network = HostNetwork(lab.places, label="died", namespace=lab.hub, changes=changes, seed=1)
     network.cut([("n1", "n2")])
     network.degrade([("n2", "n3")], LinkFault(delay_ns=3600 * 1000 * MS, bandwidth_bps=1_000_000))
-    daemon = network._queue._daemon
+    queue = network._queue
+    if isinstance(queue, SenderQueues):  # without br_netfilter
+        [queue] = queue._queues.values()
+    daemon = queue._daemon
     assert daemon is not None
     daemon.kill()
     daemon.wait()

@@ -18,7 +18,14 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.programs import LocalRunner
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
 from cluster.worlds.network.links import Drops, Matrix
-from cluster.worlds.network.links_rates import has_netem, is_held, overtakable, shape, uses_netem
+from cluster.worlds.network.links_rates import (
+    has_netem,
+    is_held,
+    overtakable,
+    queue_drops,
+    shape,
+    uses_netem,
+)
 from cluster.worlds.network.links_table import LinksTable
 from cluster.worlds.network.packet_queue import PacketQueue, iptables_sees_bridges
 from cluster.worlds.network.packet_queue_daemon import Counts
@@ -81,6 +88,9 @@ class HostNetwork:
         self._shaped: dict[str, Change] = {}
         self._reported: dict[str, int] = {}
         """Packets that `swallowed` has already returned."""
+        self._queue_drops: dict[str, int] = {}
+        self._old_queue_drops = 0
+        """Packets dropped by the present queues of each node, and by removed queues."""
 
     def cut(self, links: Sequence[Link]) -> None:
         """Drop all packets from first to second node of each link; replaces earlier cuts."""
@@ -167,13 +177,13 @@ class HostNetwork:
         return self._queue.counts()
 
     def swallowed(self) -> dict[str, int]:
-        """Return the packets dropped on ``links`` and to and from ``clients`` since the last call.
-
-        Losses by netem are not counted.
-        """
+        """Return the drops on ``links`` and to and from ``clients`` since the last call."""
         drops = self.drops()
+        for node in self._shaped:
+            self._count_queue_drops(node)
+        in_queues = self.packets().lost + self._old_queue_drops + sum(self._queue_drops.values())
         now = {
-            "links": drops.total() - sum(drops.shut.values()) + self.packets().lost,
+            "links": drops.total() - sum(drops.shut.values()) + in_queues,
             "clients": sum(drops.shut.values()),
         }
         before, self._reported = self._reported, now
@@ -229,6 +239,11 @@ class HostNetwork:
     def _uses_netem(self, node: str) -> bool:
         return self._netem and uses_netem(self._sent_by(node))
 
+    def _count_queue_drops(self, node: str, *, with_held: bool = False) -> None:
+        place = self._nodes[node]
+        count = queue_drops(LocalRunner(place.namespace), place.device, with_held=with_held)
+        self._queue_drops[node] = max(count, self._queue_drops.get(node, 0))  # it may have exited
+
     def _apply_rates(self) -> None:
         for node, place in self._nodes.items():
             netem = self._uses_netem(node)
@@ -242,6 +257,9 @@ class HostNetwork:
     def _apply_rates_of(
         self, node: str, place: NodeInterface, faults: dict[str, LinkFault], *, netem: bool
     ) -> None:
+        if node in self._shaped:
+            self._count_queue_drops(node, with_held=True)
+        self._old_queue_drops += self._queue_drops.pop(node, 0)
         if not faults:
             if node in self._shaped:
                 self._changes.undo(self._shaped.pop(node))

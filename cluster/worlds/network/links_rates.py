@@ -11,6 +11,7 @@ delay + jitter].
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 
 import msgspec
@@ -23,6 +24,9 @@ from cluster.worlds.world import LinkFault
 _FULL_SPEED_BPS = 32_000_000_000
 _BURST_BYTES = 16_384
 _QUEUE_PACKETS = 1000
+"""Packets that may wait for bandwidth."""
+_DELAYED_PACKETS_MAX = 65_536
+_SMALL_PACKET_BITS = 64 * 8
 _OVERTAKEN_NS = 10_000_000
 """Delay of packets that others shall overtake, if the fault names none."""
 
@@ -101,14 +105,35 @@ def render_tree(device: str, faults: Mapping[str, LinkFault], *, netem: bool) ->
             ),
         ]
         if netem and is_held(fault):
-            words = _netem(fault)
-            lines.append(f"qdisc add dev {device} parent {child} handle {number:x}: netem {words}")
+            queue = f"netem {_netem(fault)} limit {_QUEUE_PACKETS + _delayed_packets(fault)}"
         else:
-            lines.append(
-                f"qdisc add dev {device} parent {child} handle {number:x}: "
-                f"pfifo limit {_QUEUE_PACKETS}"
-            )
+            queue = f"pfifo limit {_QUEUE_PACKETS}"
+        lines.append(f"qdisc add dev {device} parent {child} handle {number:x}: {queue}")
     return "\n".join([*lines, ""])
+
+
+def queue_drops(run: Runner, device: str, *, with_held: bool = False) -> int:
+    """Return how many packets our queues at `device` have dropped, by chance or for lack of room.
+
+    `with_held` adds those that they hold, which are lost when the queues are removed.
+    """
+    try:
+        text = run(["tc", "-s", "qdisc", "show", "dev", device])
+    except WorldFailed:
+        return 0  # the device has gone with its node
+    counts = rf"parent {ROOT_QDISC}.*?\(dropped (\d+),.*?backlog \S+ (\d+)p"
+    return sum(
+        int(dropped) + (int(held) if with_held else 0)
+        for dropped, held in re.findall(counts, text, re.DOTALL)
+    )
+
+
+def _delayed_packets(fault: LinkFault) -> int:
+    """Return how many packets the link carries during its delay; netem's limit includes them."""
+    if not fault.bandwidth_bps:
+        return _DELAYED_PACKETS_MAX
+    bits = fault.bandwidth_bps * (fault.delay_ns + fault.jitter_ns) // 1_000_000_000
+    return min(_DELAYED_PACKETS_MAX, bits // _SMALL_PACKET_BITS)
 
 
 def _netem(fault: LinkFault) -> str:

@@ -135,7 +135,7 @@ def test_netem_says_the_same_fault_in_its_own_words() -> None:
 
     assert text.splitlines()[-1] == (
         "qdisc add dev eth0 parent 7e57:10 handle 10: netem"
-        " delay 12000us 2000us loss 10% duplicate 2% reorder 30%"
+        " delay 12000us 2000us loss 10% duplicate 2% reorder 30% limit 66536"
     )
 
 

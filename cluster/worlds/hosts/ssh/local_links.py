@@ -17,7 +17,14 @@ from cluster.worlds.linux.programs import LocalRunner
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
 from cluster.worlds.network.faults import only_loss
 from cluster.worlds.network.links import Matrix
-from cluster.worlds.network.links_rates import has_netem, is_held, overtakable, shape, uses_netem
+from cluster.worlds.network.links_rates import (
+    has_netem,
+    is_held,
+    overtakable,
+    queue_drops,
+    shape,
+    uses_netem,
+)
 from cluster.worlds.network.links_table import LinksTable
 from cluster.worlds.network.packet_queue import PacketQueue
 from cluster.worlds.world import LinkFault
@@ -37,6 +44,7 @@ class LocalLinks:
         self._matrix: Matrix | None = None
         self._queue = PacketQueue(label, "", changes, seed=seed, hook="OUTPUT")
         self._shut = Change("nft-table", f"ip reprise_{label}_clients")
+        self._old_queue_drops = 0
         self._shaped: dict[str, Change] = {}
         self._sent: dict[str, LinkFault] = {}
         """Address of a peer -> fault of the link to it."""
@@ -75,8 +83,9 @@ class LocalLinks:
         self._changes.undo(self._shut)
 
     def drops(self) -> int:
-        """Return how many packets between nodes were dropped, without losses by netem."""
-        return self._table.drops().total() + self._queue.counts().lost
+        """Return how many packets between nodes were dropped."""
+        shaped = self._old_queue_drops + sum(queue_drops(self._run, one) for one in self._shaped)
+        return self._table.drops().total() + self._queue.counts().lost + shaped
 
     def close(self) -> None:
         """Undo everything, even if a part fails. A second call does nothing."""
@@ -101,6 +110,8 @@ class LocalLinks:
 
     def _shape(self, device: str, faults: Mapping[str, LinkFault], *, netem: bool) -> None:
         change = Change("queue", device)
+        if device in self._shaped:
+            self._old_queue_drops += queue_drops(self._run, device, with_held=True)
         if not faults:
             self._changes.undo(self._shaped.pop(device))
             return
