@@ -95,8 +95,8 @@ make_disk_of_checkout() {
     mkdir -p "$opt/reprise"
     git -C "$checkout" ls-files -z --cached --others --exclude-standard |
         rsync -a --chmod=a+rX --from0 --files-from=- --ignore-missing-args "$checkout" "$opt/reprise"
-    /usr/bin/python3.11 -m compileall -q -s "$scratch" -p / \
-        "$opt"/reprise/{cluster,commands,harness,nemesis,reports,workloads} -x /templates/
+    /usr/bin/python3.11 -m compileall -q -s "$scratch" -p / -x /templates/ "$opt"/reprise/*.py \
+        "$opt"/reprise/{cluster,commands,harness,installation,nemesis,reports,workloads,tests/support}
     cat "$script" >"$opt/script"
     cat >"$opt/start" <<'START'
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8
@@ -162,13 +162,16 @@ fi
 make_disk_of_checkout
 truncate -s 4096 "$scratch/code"
 
+# Page table isolation would empty QEMU's cache of addresses at each system call.
+kernel_options="console=$console loglevel=1 panic=-1 mitigations=off"
+cores=$(($(nproc) > 1 ? 2 : 1))
 libraries=lib/$(uname -m)-linux-gnu
 rm -f "$qemu/$libraries"/lib[cm].so.6 # they must match this machine's loader
 LD_LIBRARY_PATH=$qemu/usr/$libraries:$qemu/$libraries QEMU_MODULE_DIR=$qemu/usr/$libraries/qemu \
     "$qemu/usr/bin/qemu-system-$machine" -L "$qemu/usr/share/qemu" -L "$qemu/usr/share/seabios" \
-    "${board[@]}" -accel tcg -m 3G -smp 2 -nic none -no-reboot \
+    "${board[@]}" -accel tcg -m 3G -smp "$cores" -nic none -no-reboot \
     -display none -monitor none -serial stdio \
-    -kernel "$base/kernel" -initrd "$base/initrd" -append "console=$console loglevel=1 panic=-1" \
+    -kernel "$base/kernel" -initrd "$base/initrd" -append "$kernel_options" \
     -drive "file=$base/disk,format=raw,if=virtio,snapshot=on" \
     -drive "file=$scratch/checkout,format=raw,if=virtio,cache=unsafe" \
     -drive "file=$scratch/code,format=raw,if=virtio" "$@" </dev/null
