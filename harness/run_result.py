@@ -63,6 +63,8 @@ class RunResult(_Judged, upgrades=RESULT_UPGRADES):
     fingerprint: str = ""
     """A hash of everything that happened in a simulated run; empty for a real one."""
     duration_ns: int = 0
+    slowdown: int = 1
+    """How many real seconds each second of the run took, because its machine was slow."""
     events: int = 0
     stimuli: list[dict[str, Any]] = []
     checkers: dict[str, CheckerResult] = {}

@@ -22,9 +22,10 @@ def services_phrase(results: RunResult) -> str:
 
 
 def limit_phrases(results: RunResult) -> list[str]:
-    """Return what a run has not checked, or not honoured of a compose file."""
+    """Return what a run has not checked or not honoured of a compose file, and its slowdown."""
     idle = [
         f"no request went to {store}: its client does not support this workload"
         for store in results.idle_stores
     ]
-    return [*idle, *results.not_honoured]
+    slowed = f"this machine is slow, so each second of the run took {results.slowdown} real seconds"
+    return [*idle, *results.not_honoured, *([slowed] if results.slowdown > 1 else [])]

@@ -38,9 +38,15 @@ class NodeConnection:
     Implements `cluster.worlds.world.Connection` over asyncio.
     """
 
-    def __init__(self, node: str, address: Address, cluster: str, name: str = "client") -> None:
-        """`node`, `address`, `cluster` say where to connect; `name` appears in the node's log."""
+    def __init__(
+        self, node: str, address: Address, cluster: str, name: str = "client", slowdown: int = 1
+    ) -> None:
+        """`node`, `address`, `cluster` say where to connect; `name` appears in the node's log.
+
+        All timeouts are multiplied by `slowdown`.
+        """
         self.node = node
+        self._slowdown = slowdown
         self._address = address
         self._hello = Hello(
             version=PROTOCOL_VERSION,
@@ -69,7 +75,7 @@ class NodeConnection:
                 f"a request of {len(data)} bytes; {REQUEST_BYTES_MAX} are allowed",
             )
         loop = asyncio.get_running_loop()
-        deadline_s = loop.time() + timeout_ns / 1e9
+        deadline_s = loop.time() + timeout_ns * self._slowdown / 1e9
         connection = self._connection
         if connection is None or connection.closed:
             connecting = self._start_connecting()
@@ -102,7 +108,7 @@ class NodeConnection:
 
     async def _connect(self) -> _TcpConnection:
         loop = asyncio.get_running_loop()
-        async with asyncio.timeout(_CONNECT_TIMEOUT_S):
+        async with asyncio.timeout(_CONNECT_TIMEOUT_S * self._slowdown):
             _, connection = await loop.create_connection(
                 lambda: _TcpConnection(self.node, self._hello), *self._address
             )

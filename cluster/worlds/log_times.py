@@ -45,9 +45,9 @@ class LogMarks:
         if len(self._offsets) > MARKS_MAX:
             self._coarsen()
 
-    def encoded(self, size: int, began_ns: int) -> bytes:
+    def encoded(self, size: int, began_ns: int, slowdown: int = 1) -> bytes:
         """Return the content of `TIMES` for a log of `size` bytes; the load began at `began_ns`."""
-        times_ns = [at_ns - began_ns for at_ns in self._times_ns]
+        times_ns = [(at_ns - began_ns) // slowdown for at_ns in self._times_ns]
         return msgspec.json.encode(LogTimes(size, [*self._offsets], times_ns))
 
     def _coarsen(self) -> None:

@@ -300,6 +300,7 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str 
     lines += _accepted_in_short(runs)
     lines += [line for one in runs for line in _allowed_lines(one)]
     lines += _promise(runs[0], verbose=False)
+    lines += [line for one in runs[1:] for line in _limits(one) if line not in lines]
     lines += [f"  report:    {page}"] if page else []
     _print_lines(lines)
 
@@ -419,9 +420,9 @@ def _not_fsynced(files: Mapping[str, int]) -> list[str]:
 
 
 def _promise(summary: Summary, card: Card | None = None, *, verbose: bool) -> list[str]:
-    """Return what a system was checked against."""
+    """Return what a system was checked against, and the limits of any run."""
     if not summary.disk_rule:
-        return []
+        return _limits(summary)
     options = options_phrase(summary.system_options)
     versions = versions_phrase(summary.versions)
     source = f", {summary.promise_source}" if summary.promise_source else ""
@@ -432,7 +433,7 @@ def _promise(summary: Summary, card: Card | None = None, *, verbose: bool) -> li
         *([f"  promise:   {summary.promise}{source}{program}"] if summary.promise else []),
         *([f"  versions:  {versions}"] if versions else []),
         *([f"  services:  {services}"] if (services := services_phrase(summary)) else []),
-        *(f"  limit:     {note}" for note in limit_phrases(summary)),
+        *_limits(summary),
         (
             "  disk:      a power loss drops all or part of what was not fsynced; "
             f"the model is {summary.disk_rule}{'' if summary.zeros else ' without zeros'}"
@@ -450,6 +451,10 @@ def _promise(summary: Summary, card: Card | None = None, *, verbose: bool) -> li
             else []
         ),
     ]
+
+
+def _limits(summary: Summary) -> list[str]:
+    return [f"  limit:     {note}" for note in limit_phrases(summary)]
 
 
 def _departures(summary: Summary) -> list[str]:

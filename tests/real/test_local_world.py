@@ -6,15 +6,18 @@ from __future__ import annotations
 
 import os
 import signal
+import time
+from contextlib import closing
 
 import pytest
 from local_lab import MS, NODES, SECOND, Lab, in_lab
 
 from cluster.reference.node.crash_points import UnknownCrashPoint
 from cluster.reference.node.process_config import LinkCuts, read_process_config
-from cluster.requests import CrashOrder
+from cluster.requests import CrashOrder, Request
 from cluster.trace import Applied, Armed, FalseClaim, HitPoint, Stopped
 from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
+from cluster.worlds.reference.local.world import LocalOptions
 from cluster.worlds.reference.processes.host import AwaitedProcess
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -42,6 +45,32 @@ def test_three_nodes_elect_and_serve(tmp_path):
     assert dict.fromkeys(NODES, "stop") == {
         event.node: event.cause for event in events if isinstance(event, Stopped)
     }
+
+
+def test_all_clocks_of_a_slowed_run_keep_the_same_pace(tmp_path, monkeypatch):
+    """Those of the harness, of a client's timeout, of the trace, and a node's wall clock."""
+    monkeypatch.setattr(Lab, "options", LocalOptions(slowdown=5))
+
+    async def scenario(lab: Lab) -> None:
+        await lab.leader()
+        began_ns, real_ns = lab.now_ns(), time.monotonic_ns()
+        before = await lab.call("n1", "status")
+        await lab.pause("n1")
+        await lab.sleep(50 * MS)
+        await lab.mailbox().get(lab.now_ns() + 50 * MS)
+        with closing(lab.connect("n1")) as connection:
+            await connection.call(Request("status", {}, 0), 50 * MS)
+        await lab.resume("n1")
+        after = await lab.call("n1", "status")
+
+        wall_ns = after.value["wall_ns"] - before.value["wall_ns"]
+        assert time.monotonic_ns() - real_ns >= 5 * 150 * MS
+        assert 140 * MS <= wall_ns <= lab.now_ns() - began_ns
+
+    lab = Lab(tmp_path / "run", ("n1",))
+    in_lab(lab, scenario)
+
+    assert lab.trace()[-1].at_ns <= lab.now_ns()
 
 
 @pytest.mark.long("variants", gate=["kill"])

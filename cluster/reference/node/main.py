@@ -24,7 +24,7 @@ import sys
 import time
 import traceback
 from collections.abc import Sequence
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 from cluster.reference.machine.components import Components
@@ -87,7 +87,7 @@ async def _run(config: ProcessConfig, parts: Components) -> None:
         if config.mounted
         else RealDisk(config.data, undo_log=config.undo_log)
     )
-    trace = TraceFile(config.trace, config.run_start_ns) if config.trace else None
+    trace = TraceFile(config.trace, config.run_start_ns, config.slowdown) if config.trace else None
     source = key_source(config.key_file, os.environ)
     kek = None if source is None else cache(source)
     node = Node.open(
@@ -100,7 +100,7 @@ async def _run(config: ProcessConfig, parts: Components) -> None:
         orders=config.orders,
         below=secrets.randbelow,
         now_ns=server.now_ns(),
-        wall_ns=time.time_ns,
+        wall_ns=time.time_ns if config.slowdown == 1 else partial(_slowed_wall_ns, config),
         kek=kek,
     )
     for halt in node.halted:
@@ -118,6 +118,12 @@ async def _run(config: ProcessConfig, parts: Components) -> None:
         if rotation is not None:
             rotation.cancel()
     node.close()
+
+
+def _slowed_wall_ns(config: ProcessConfig) -> int:
+    """Return a wall time that keeps pace with the run. A jump of the clock keeps its size."""
+    real_ns = time.monotonic_ns() - config.run_start_ns
+    return time.time_ns() - real_ns + real_ns // config.slowdown
 
 
 class _Strike:

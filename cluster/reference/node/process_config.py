@@ -63,6 +63,8 @@ class ProcessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     """The file that trace events are appended to; ``""``: no trace."""
     run_start_ns: int = 0
     """Start of the run; event times are relative to it."""
+    slowdown: Annotated[int, msgspec.Meta(ge=1)] = 1
+    """All clocks of the node run so many times slower than the machine's, like that of its run."""
     orders: tuple[CrashOrder, ...] = ()
     """Crash points armed before recovery begins."""
     cuts: LinkCuts = LinkCuts()

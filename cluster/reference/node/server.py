@@ -94,7 +94,10 @@ class Server:
 
     def now_ns(self) -> int:
         """Return the reading of the node's monotonic clock."""
-        return self._clock.local_ns(time.monotonic_ns())
+        return self._clock.local_ns(self._world_ns())
+
+    def _world_ns(self) -> int:
+        return time.monotonic_ns() // self._config.slowdown
 
     # -- start and stop ----------------------------------------------------------------------------
 
@@ -277,7 +280,8 @@ class Server:
                 return
             self._timer.cancel()
         self._timer_ns = deadline_ns
-        self._timer = self._loop.call_at(self._clock.world_ns(deadline_ns) / 1e9, self._on_timer)
+        real_ns = self._clock.world_ns(deadline_ns) * self._config.slowdown
+        self._timer = self._loop.call_at(real_ns / 1e9, self._on_timer)
 
     def _on_timer(self) -> None:
         self._timer = None
@@ -303,7 +307,7 @@ class Server:
 
     def _set_clock_rate(self, body: dict[str, Any]) -> None:
         """Change the clock's rate; the end of the turn sets the timer again."""
-        self._clock.set_drift(msgspec.convert(body, ClockRate).drift_ppm, time.monotonic_ns())
+        self._clock.set_drift(msgspec.convert(body, ClockRate).drift_ppm, self._world_ns())
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

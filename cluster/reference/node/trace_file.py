@@ -18,16 +18,18 @@ _TAIL_BYTES = 1 << 16
 class TraceFile:
     """Sets the time of events and appends them. An instance is the `sink` of a node."""
 
-    def __init__(self, path: str, run_start_ns: int) -> None:
+    def __init__(self, path: str, run_start_ns: int, slowdown: int = 1) -> None:
         """Open or create the file at `path`. Event times count from `run_start_ns`."""
         self._run_start_ns = run_start_ns
+        self._slowdown = slowdown
         self._encoder = msgspec.json.Encoder()
         self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
         self._cut_torn_line()
 
     def __call__(self, event: Event) -> None:
         """Write one event with the time since the run began."""
-        msgspec.structs.force_setattr(event, "at_ns", time.monotonic_ns() - self._run_start_ns)
+        at_ns = (time.monotonic_ns() - self._run_start_ns) // self._slowdown
+        msgspec.structs.force_setattr(event, "at_ns", at_ns)
         line = self._encoder.encode(event) + b"\n"
         written = os.write(self._descriptor, line)
         while written < len(line):

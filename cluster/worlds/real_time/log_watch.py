@@ -38,11 +38,12 @@ class LogWatch:
         self._thread.join()
         self._look()
 
-    def store(self, began_ns: int) -> None:
+    def store(self, began_ns: int, slowdown: int = 1) -> None:
         """Write the times beside each log; the run began at `began_ns` of CLOCK_MONOTONIC."""
         for log, marks in self._marks.items():
             if self._sizes[log]:
-                log.with_name(TIMES).write_bytes(marks.encoded(self._sizes[log], began_ns))
+                times = marks.encoded(self._sizes[log], began_ns, slowdown)
+                log.with_name(TIMES).write_bytes(times)
 
     def _watch(self) -> None:
         while not self._over.wait(_INTERVAL_S):

@@ -53,7 +53,8 @@ class RealMailbox(Generic[Item]):
             self._reader = loop.create_future()
             timer = None
             if until_ns is not None:
-                timer = loop.call_at((self._timeline.start_ns + until_ns) / 1e9, self._wake)
+                real_ns = self._timeline.start_ns + until_ns * self._timeline.slowdown
+                timer = loop.call_at(real_ns / 1e9, self._wake)
             try:
                 await self._reader
             finally:
@@ -73,6 +74,8 @@ class WallTimeline:
     _new_loop: type[RunLoop] = RunLoop
 
     name = ""
+    slowdown = 1
+    """How many real seconds a second of the run takes."""
 
     def __init__(self) -> None:
         self.start_ns = time.monotonic_ns()
@@ -86,10 +89,10 @@ class WallTimeline:
         """When (`time.monotonic`) `run` began to cancel what was left."""
 
     def now_ns(self) -> int:
-        return time.monotonic_ns() - self.start_ns
+        return (time.monotonic_ns() - self.start_ns) // self.slowdown
 
     async def sleep(self, duration_ns: int) -> None:
-        await asyncio.sleep(max(0, duration_ns) / 1e9)
+        await asyncio.sleep(max(0, duration_ns) * self.slowdown / 1e9)
 
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
         """See `Timeline`. Only inside `run`."""

@@ -12,7 +12,6 @@ import msgspec
 
 from cluster.entry_writes import writes_in
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.real_time.log_watch import LogWatch
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import make_plan
@@ -50,10 +49,11 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
             if not scenario.faults and scenario.nemesis != [NO_NEMESIS]:
                 # An election outlasts the warm-up, and on a busy machine a restart may outlast the
                 # load. A crash before the first leader would then leave a run without any write.
-                await wait_until(world, partial(leader_of, world), _FIRST_LEADER_NS * slowness())
+                limit_ns = _FIRST_LEADER_NS * world.slowness()
+                await wait_until(world, partial(leader_of, world), limit_ns)
             # The ending restarts nodes.
             test = msgspec.structs.replace(
-                plan.test, overtime_ns=plan.test.overtime_ns * slowness()
+                plan.test, overtime_ns=plan.test.overtime_ns * world.slowness()
             )
             await interpret(test, world, journal, tape.stream("generator"))
             state.update(await final_state(world, plan.node.groups))
@@ -65,8 +65,9 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
         with world_errors():
             world = make_world(plan, folder.path, reach)
             world.run(main())
-    logs.store(world.start_ns)
+    logs.store(world.start_ns, world.slowdown)
     journal.facts |= world.facts()
+    slowed: dict[str, Any] = {"slowdown": world.slowdown} if world.slowdown > 1 else {}
     return judge_run(
         plan=plan,
         journal=journal,
@@ -78,4 +79,5 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
         entry_writes=writes_in(world.ledgers()),
         fingerprint="",
         duration_ns=world.now_ns(),
+        **slowed,
     )

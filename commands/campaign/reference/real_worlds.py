@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.linux.machine_speed import slowdown
 from cluster.worlds.reference.docker.image import node_image
 from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
 from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
@@ -27,6 +28,7 @@ def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> P
     options: dict[str, Any] = {
         "power_disk": scenario.options.get("disk") == "mounted",
         "wall_clocks": "realtime" in plan.needs,
+        "slowdown": slowdown_in(scenario.world),
     }
     if prefers_mounted_disks(scenario):
         options["try_power_disk"] = True
@@ -38,6 +40,11 @@ def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> P
         options["parts"] = ("cluster.reference.bugs.catalogue", "node_parts", scenario.bug, compat)
     reach = reach or reach_from_environment(os.environ)
     return _WORLDS[scenario.world](plan, directory, reach, options)
+
+
+def slowdown_in(world: str) -> int:
+    """Return `ProcessOptions.slowdown`; the speed of other hosts is not known."""
+    return slowdown() if world in ("local", "docker") else 1
 
 
 def prepared_image(say: Say) -> str:

@@ -65,6 +65,7 @@ _SHOWN = (
     "refused",
     "ignored",
     "may_not_repeat",
+    "slowdown",
 )
 """What the summary of a simulated search takes from the results of the run that it shows."""
 

@@ -90,6 +90,10 @@ class Subject(Protocol):
     def describe_nodes(self, scenario: Scenario) -> str:
         """Return what the workload runs on, for the line of progress."""
 
+    def load_real_s(self, scenario: Scenario) -> float:
+        """Return how many real seconds the load of a run in real time lasts."""
+        return scenario.time_limit_s
+
     def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
         """Plan, run and judge `scenario` in its world, with its files in `folder`. Raises
         RunFailed.

@@ -57,7 +57,7 @@ def run_seed(
         _provide_compiler()  # the seeds of a search have processes of their own
     subject = subject_of(scenario.system)
     name = subject.run_name(scenario)
-    load_s = scenario.time_limit_s
+    load_s = subject.load_real_s(scenario)
     rest = LAST_EPISODES if EPISODES in scenario.nemesis else RECOVERY
     after_load = Timer(load_s, report_stage, (rest, f"waiting for {rest}"))
 

@@ -9,9 +9,12 @@ start.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
+
+import msgspec
 
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.process_config import LinkCuts
@@ -74,11 +77,11 @@ class DockerWorld(SameHostWorld):
         await super().start(node, **changes)
 
     async def heal(self) -> None:
-        """See `World`. First records how many packets were dropped since the last time."""
+        """See `World`. Also records how many packets were dropped since the last time."""
         self._cut = ()
         async with self._network_lock:
-            dropped = await asyncio.to_thread(self._network.swallowed)
             await asyncio.to_thread(self._network.heal)
+            dropped = await asyncio.to_thread(self._network.swallowed)
         for kind, count in dropped.items():
             if count:
                 self._fault("dropped", kind, count)
@@ -86,8 +89,14 @@ class DockerWorld(SameHostWorld):
 
     async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
         self._fault("degrade", " ".join(f"{source}>{target}" for source, target in links))
+        slowed = msgspec.structs.replace(
+            fault,
+            delay_ns=fault.delay_ns * self.slowdown,
+            jitter_ns=fault.jitter_ns * self.slowdown,
+            bandwidth_bps=math.ceil(fault.bandwidth_bps / self.slowdown),
+        )
         async with self._network_lock:
-            await asyncio.to_thread(self._network.degrade, links, fault)
+            await asyncio.to_thread(self._network.degrade, links, slowed)
 
     async def cut_clients(self, nodes: Sequence[str]) -> None:
         self._fault("cut-clients", " ".join(nodes))

@@ -112,7 +112,7 @@ class SameHostWorld(ProcessWorld):
 
     async def set_realtime(self, node: str, offset_ns: int, drift_ppm: int) -> None:
         """See `RealtimeFaults`. Needs `SameHostOptions.wall_clocks`."""
-        self._surroundings.clocks.set(node, offset_ns, drift_ppm)
+        self._surroundings.clocks.set(node, offset_ns, drift_ppm // self.slowdown)
         self._fault("clock-set" if offset_ns or drift_ppm else "clock-right", node)
 
     async def damage(self, node: str, damage: FileDamage) -> dict[str, Any]:
@@ -128,7 +128,8 @@ class SameHostWorld(ProcessWorld):
 
     async def disk_fault(self, node: str, fault: DiskFault) -> None:
         """See `DiskFaults`. Needs `SameHostOptions.power_disk`."""
-        self._surroundings.disks.fault(node, fault)
+        slowed = msgspec.structs.replace(fault, extra_ns=fault.extra_ns * self.slowdown)
+        self._surroundings.disks.fault(node, slowed)
         self._fault(f"disk-{fault.kind}", node)
 
     async def disk_heal(self, node: str) -> None:

@@ -61,6 +61,10 @@ class ProcessOptions(msgspec.Struct, frozen=True, kw_only=True):
     """
     start_timeout_ns: int | None = None
     """How long a node may take to serve or end after its start; None: by the machine's speed."""
+    slowdown: int = 1
+    """The clocks of the run and of its nodes go so many times slower than the machine's. That
+    stretches every timeout, rate and limit alike. Only for nodes on this machine.
+    """
     parts: tuple[str, ...] = ("cluster.reference.machine.components", "Components")
     """Module, callable and arguments that create the replica's `Components`
     (see `ProcessConfig`).
@@ -85,6 +89,7 @@ class ProcessWorld(WallTimeline):
         WorldFailed if the folder was used before.
         """
         super().__init__()
+        self.slowdown = options.slowdown
         self.nodes = tuple(nodes)
         self.members = config.peers or self.nodes
         self.groups = config.groups
@@ -103,6 +108,10 @@ class ProcessWorld(WallTimeline):
         self._cut: tuple[tuple[str, str], ...] = ()
         self._reader = TraceReader(node.trace for node in self._nodes.values())
         self._trace: list[Event] = []
+
+    def slowness(self) -> int:
+        """Return the part of the machine's slowness for which the run's clock does not make up."""
+        return max(1, slowness() // self.slowdown)
 
     def _close(self) -> None:
         self._site.close()
@@ -177,19 +186,19 @@ class ProcessWorld(WallTimeline):
         while process.exit_code is None:
             # One group answers for the node: another may have halted.
             status = Request(kind="status", body={}, group=next(groups))
-            asking = real.connection.call(status, _ADMIN_TIMEOUT_NS * slowness())
+            asking = real.connection.call(status, _ADMIN_TIMEOUT_NS * self.slowness())
             reply = await _reply_or_end(process, asking)
             real.served = reply is not None and reply.status == "ok"
             if reply is None or real.served:
                 return
             timeout_ns = self._options.start_timeout_ns or _START_TIMEOUT_NS * slowness()
-            if self.now_ns() > began_ns + timeout_ns:
+            if (self.now_ns() - began_ns) * self.slowdown > timeout_ns:
                 timeout_s = timeout_ns / _SECOND_NS
                 raise WorldFailed(
                     f"{real.name} neither serves nor ends after {timeout_s:g} s ({reply.message}); "
                     f"{how_to_wait_longer(timeout_s)}\n{real.last_output()}"
                 )
-            await process.wait(_STATUS_INTERVAL_S)
+            await process.wait(_STATUS_INTERVAL_S * self.slowdown)
 
     async def kill(self, node: str) -> None:
         await self._end(self._nodes[node], "kill")
@@ -219,7 +228,9 @@ class ProcessWorld(WallTimeline):
     async def wait_exit(self, node: str, timeout_ns: int) -> int | None:
         real = self._nodes[node]
         process = await real.alive()
-        return real.exit_code if process is None else await process.wait(timeout_ns / 1e9)
+        if process is None:
+            return real.exit_code
+        return await process.wait(timeout_ns * self.slowdown / 1e9)
 
     async def _end(self, real: NodeRecord, intent: str) -> None:
         process = await real.alive()
@@ -236,7 +247,7 @@ class ProcessWorld(WallTimeline):
         if real.served:
             await process.signal(signal.SIGTERM)
             await process.signal(signal.SIGCONT)
-        if not real.served or await process.wait(_STOP_TIMEOUT_S) is None:
+        if not real.served or await process.wait(_STOP_TIMEOUT_S * self.slowdown) is None:
             await process.signal(signal.SIGKILL)
             await process.wait()
 
@@ -250,7 +261,7 @@ class ProcessWorld(WallTimeline):
         cause, message = exit_cause(real, exit_code, self._strike_action(real))
         self._trace.append(
             Stopped(
-                at_ns=ended_ns - self.start_ns,
+                at_ns=(ended_ns - self.start_ns) // self.slowdown,
                 node=real.name,
                 incarnation=real.incarnation,
                 cause=cause,
@@ -290,6 +301,7 @@ class ProcessWorld(WallTimeline):
             undo_log=self._options.undo_log,
             trace=f"{host.home}/{real.trace.name}" if node.inspection else "",
             run_start_ns=self.start_ns,
+            slowdown=self.slowdown,
             orders=tuple(real.orders),
             cuts=self._cuts_of(real.name),
             drift_ppm=real.drift_ppm,
@@ -412,7 +424,8 @@ class ProcessWorld(WallTimeline):
         return {}
 
     def _connect(self, node: str) -> NodeConnection:
-        return NodeConnection(node, self._hosts[node].address, self._cluster)
+        address = self._hosts[node].address
+        return NodeConnection(node, address, self._cluster, slowdown=self.slowdown)
 
     def _capabilities(self, config: NodeConfig, options: ProcessOptions) -> frozenset[str]:
         """Return what this world can do, given the options of its nodes."""

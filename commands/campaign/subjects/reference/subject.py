@@ -15,7 +15,7 @@ from commands.campaign.reference.guarantees import prefers_mounted_disks, standi
 from commands.campaign.reference.main_job import as_main_job
 from commands.campaign.reference.plan import make_plan
 from commands.campaign.reference.real_nodes import execute
-from commands.campaign.reference.real_worlds import prepared_image
+from commands.campaign.reference.real_worlds import prepared_image, slowdown_in
 from commands.campaign.reference.repeating import ReferenceRepeating
 from commands.campaign.reference.requirements import check_requirements
 from commands.campaign.reference.simulation import simulate
@@ -84,6 +84,9 @@ class ReferenceCluster(Subject):
     def describe_nodes(self, scenario: Scenario) -> str:
         nodes_are = "simulated nodes" if scenario.simulated else PLACES[scenario.world].nodes_are
         return f"{scenario.nodes} {nodes_are}"
+
+    def load_real_s(self, scenario: Scenario) -> float:
+        return scenario.time_limit_s * slowdown_in(scenario.world)
 
     def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
         scenario = standing_alone(scenario)
