@@ -35,7 +35,8 @@ cat >packets.toml <<END
 workload = "set"
 system = "redis-sentinel"
 world = "local"
-time_limit_s = 10.0
+rate = 5.0
+time_limit_s = 60.0  # the first fault loads modules, which takes many seconds
 
 [[faults]]  # by netem
 f = "degrade"

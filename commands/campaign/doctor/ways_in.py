@@ -19,6 +19,7 @@ import tomli_w
 from cluster.systems.compose.engine import NO_PULL, compose_command
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from cluster.worlds.linux.machine_speed import slowdown
 from cluster.worlds.linux.programs import module_path
 from cluster.worlds.network.silence import why_not_silent
 from cluster.worlds.platforms import require_simulator
@@ -31,9 +32,8 @@ _POWER_LOSS: Final = {
     "f": "power-loss",
     "targets": ["n1"],
     "value": {"duration_ns": 100_000_000},
-    "when": {"kind": "at", "time_s": 0.8},
 }
-_SCENARIO: Final = {"seed": 0, "concurrency": 2, "rate": 50.0, "time_limit_s": 1.0}
+_OPERATIONS: Final = 50
 
 
 def reference_cluster(world: str, folder: Path) -> str:
@@ -111,12 +111,20 @@ def _world_for_compose() -> str:
 def _run_server(folder: Path, system: str, world: str) -> None:
     for name in ("server.py", "system.py"):
         shutil.copy(Path(__file__).with_name(name), folder)
-    _run_with_power_loss(folder, workload="set", system=f"./{system}", world=world)
+    load_s = 1.0 if world == "sim" else float(slowdown())
+    _run_with_power_loss(folder, load_s, workload="set", system=f"./{system}", world=world)
 
 
-def _run_with_power_loss(folder: Path, **settings: Any) -> None:
+def _run_with_power_loss(folder: Path, load_s: float = 1.0, **settings: Any) -> None:
     """Raise WorldFailed unless the run is valid, which it is not without its power loss."""
-    scenario = {**_SCENARIO, **settings, "faults": [_POWER_LOSS]}
+    scenario = {
+        "seed": 0,
+        "concurrency": 2,
+        "rate": _OPERATIONS / load_s,
+        "time_limit_s": load_s,
+        **settings,
+        "faults": [{**_POWER_LOSS, "when": {"kind": "at", "time_s": 0.8 * load_s}}],
+    }
     (folder / "scenario.toml").write_text(tomli_w.dumps(scenario))
     results = _results_of(folder, "run", "--scenario=scenario.toml", "--seed=0")
     if results["valid"] is not True:
