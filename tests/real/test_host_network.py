@@ -153,7 +153,7 @@ def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: Host
     lost, doubled = 500 - len(set(came)), len(came) - len(set(came))
     counted = (counts.lost - before.lost, counts.doubled - before.doubled)
     assert counted == ((0, 0) if has_netem(LocalRunner()) else (lost, doubled))
-    assert network.swallowed()["links"] == lost
+    assert lost <= network.swallowed()["links"] <= lost + 20  # netem may lose a duplicate too
     assert 20 <= lost <= 85
     assert 20 <= doubled <= 85
     assert sum(first > second for first, second in pairwise(came)) > 50
@@ -161,7 +161,7 @@ def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: Host
 
 def test_a_delay_loses_nothing_of_a_burst(lab: NamespaceLab, network: HostNetwork) -> None:
     """By default netem has room for only 1,000 packets."""
-    network.degrade([("n1", "n2")], LinkFault(delay_ns=3600 * 1000 * MS))
+    network.degrade([("n1", "n2")], LinkFault(delay_ns=200_000 * MS))
     network.swallowed()
     send_burst(lab, 1500)
 
@@ -324,7 +324,7 @@ def test_a_daemon_that_exited_is_reported_and_still_cleaned_up(
     network.degrade([("n2", "n3")], LinkFault(delay_ns=3600 * 1000 * MS, bandwidth_bps=1_000_000))
     queue = network._queue
     if isinstance(queue, SenderQueues):  # without br_netfilter
-        [queue] = queue._queues.values()
+        queue = queue._queues[lab.places["n2"].namespace]
     daemon = queue._daemon
     assert daemon is not None
     daemon.kill()

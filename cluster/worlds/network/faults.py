@@ -269,7 +269,12 @@ class HostNetwork:
             return
         change = Change("queue", place.device, place.namespace)
         self._changes.open(change)
-        shape(run, place.device, faults, netem=netem, active=node in self._shaped)
+        try:
+            shape(run, place.device, faults, netem=netem, active=node in self._shaped)
+        except WorldFailed:
+            self._shaped.pop(node, None)
+            self._changes.undo(change)  # half a tree would block every later fault
+            raise
         self._shaped[node] = change
 
 

@@ -27,6 +27,8 @@ _QUEUE_PACKETS = 1000
 """Packets that may wait for bandwidth."""
 _DELAYED_PACKETS_MAX = 65_536
 _SMALL_PACKET_BITS = 64 * 8
+_NETEM_DELAY_MAX_NS = 270_000_000_000
+"""tc counts a delay in 32 bits of 64 ns each."""
 _OVERTAKEN_NS = 10_000_000
 """Delay of packets that others shall overtake, if the fault names none."""
 
@@ -58,10 +60,12 @@ def uses_netem(faults: Mapping[str, LinkFault]) -> bool:
     """Return whether netem can do `faults` (peer address -> fault) at one device.
 
     Current kernels refuse a second netem queue at a device if one of them duplicates packets (Linux
-    commit ec8e0e3d7ade). Then `packet_queue` does it; without iptables the kernel is asked.
+    commit ec8e0e3d7ade), and tc refuses a very long delay. Then `packet_queue` does it; without
+    iptables the kernel is asked.
     """
     held = [fault for fault, _ in _classes(faults) if is_held(fault)]
     refused = len(held) > 1 and any(fault.duplication for fault in held)
+    refused |= any(fault.delay_ns + fault.jitter_ns > _NETEM_DELAY_MAX_NS for fault in held)
     return not refused or bool(missing_programs(["iptables"]))
 
 

@@ -163,6 +163,7 @@ def test_netem_is_left_out_where_the_kernel_would_refuse_it(
     assert uses_netem({"a": double, "b": double, "c": LinkFault(bandwidth_bps=1000)})
     assert not uses_netem({"a": double, "b": late})
     assert not uses_netem({"a": slow, "b": slow})
+    assert not uses_netem({"a": LinkFault(delay_ns=300_000 * MS)})
     monkeypatch.setattr(links_rates, "missing_programs", lambda names: names)
     assert uses_netem({"a": double, "b": late})
 
