@@ -76,7 +76,9 @@ VALID = r"\bVALID\b"
 ONE_LINE_ABOUT_X86 = r"\Areprise: [^\n]*x86-64[^\n]*\n\Z"
 EVERYWHERE = {
     "main-job": Case("as_user reprise run", 0, VALID),
-    "redis-local": Case(f"{REDIS} --world local --nemesis kill,power --time-limit 10", 0, VALID),
+    "redis-local": Case(
+        f"{REDIS} --world local --nemesis kill,power --time-limit 60 --rate 5", 0, VALID
+    ),
 }
 CASES = {
     "amd64": {
