@@ -133,7 +133,7 @@ def test_a_colleague_replays_reads_and_mends_the_failure_of_a_night(users) -> No
     code, output = b.reprise("replay", run, "--system", "chaos/lossy.py")
     assert code == 0, output
     assert "changed:   src/storage/log.py" in output
-    assert "adding 0" in (run / "replayed/nodes/n1/node.log").read_text()
+    assert "adding 200000" in (run / "replayed/nodes/n1/node.log").read_text()
 
     test = Path(shutil.copy(run / "shrunk/test_shrunk.py", b.project / "chaos"))
     assert str(a.home) not in test.read_text()
