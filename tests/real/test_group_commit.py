@@ -12,10 +12,11 @@ import reprise
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 SERVER = r"""
-import os, socket, sys, threading
+import os, re, socket, sys, threading
 address, port, counts = sys.argv[1:]
 log = os.open("log", os.O_RDWR | os.O_CREAT | os.O_APPEND)
-values = dict(line.split() for line in open("log", "rb") if line.endswith(b"\n"))
+# A power loss may leave zeros or half a record before the next one.
+values = dict(re.findall(rb"<([^<>\0 ]+) ([^<>\0 ]+)>", open("log", "rb").read()))
 changed, written, durable = threading.Condition(), 0, 0
 
 def commit():
@@ -35,7 +36,7 @@ def answer(command, key=b"", value=b""):
         return b"$%d\r\n%s\r\n" % (len(values[key]), values[key]) if key in values else b"$-1\r\n"
     with changed:
         if command == b"SET":
-            os.write(log, b"%s %s\n" % (key, value))
+            os.write(log, b"<%s %s>" % (key, value))
             mine = written = written + 1
             changed.notify_all()
             changed.wait_for(lambda: durable >= mine)
