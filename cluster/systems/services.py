@@ -111,5 +111,5 @@ def make_services(system: System) -> dict[str, Service]:
     for service in further.values():
         service.options = system.options
         service.value_bytes, service.slow = system.value_bytes, system.slow
-        service.probes_login = system.probes_login
+        service._probes_login = system._probes_login  # noqa: SLF001 - not for users
     return {**further, OWN: system}

@@ -148,7 +148,7 @@ class Service(ABC):
     """The only random faults that may hit its nodes; None: all that the run has."""
     options: Mapping[str, Any] = {}
     """The options of the system, with the values of the run."""
-    probes_login: bool = True
+    _probes_login: bool = True
     """Reprise turns it off in replays of earlier releases; see `Protocol`."""
     value_bytes: int = 0
     """The option of this name: the size to which a client should pad what it stores."""

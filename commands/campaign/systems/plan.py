@@ -189,7 +189,7 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
     system = with_options(kind, own)
     for name in TIMES.keys() & rest.keys():
         setattr(system, name, rest[name])
-    system.probes_login = scenario.rules >= STORY_RULES
+    system._probes_login = scenario.rules >= STORY_RULES  # noqa: SLF001 - not for users
     if isinstance(system, Shipped):
         system.meets_zeros = scenario.zeros
     containers = containers_of(system) if scenario.world == "docker" else {}
