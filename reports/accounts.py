@@ -15,8 +15,8 @@ _WHY: Final = {
     "late": "{outcome}, but the search had stopped at an earlier seed",
     "not started": "not started: {what}",
     "error": "ended by an error: {what}",
-    "cut off": "cut off, with no violation until then",
-    "unchecked": "cut off, with no time to check the history",
+    "cut off": "cut off by the end of the search, with no violation until then",
+    "unchecked": "cut off by the end of the search, with no time to check the history",
 }
 _FAULTS: Final = {
     "power": "power loss",
@@ -28,6 +28,12 @@ _FAULTS: Final = {
     "damage": "damaged file",
 }
 """Nemesis -> its fault, where its name does not say that."""
+_PLAIN: Final = {
+    "nothing to strike": "does not apply",
+    "crashes at learned steps": "crashes at a file operation or log line",
+    "messages awaited in vain": "crashes skipped because the chosen message did not come",
+}
+"""Words that results store -> those that are shown."""
 _FIRST_PLURAL: Final = re.compile(r"(?<=ss|sh|ch)es\b|s\b")
 
 
@@ -46,7 +52,7 @@ def group_phrase(group: Mapping[str, Any]) -> str:
     checker = signature_of(group).checker if group["cause"] else ""
     what = group["what"].partition("\n")[0]
     if group["why"] == "cut off" and what:
-        return f"cut off while work was overdue: {what}"
+        return f"cut off by the end of the search while work was overdue: {what}"
     return _WHY[group["why"]].format(outcome=group["outcome"], checker=checker, what=what)
 
 
@@ -66,6 +72,11 @@ def lack_phrase(thin: Mapping[str, Any]) -> str:
     return f"no {missing} yet (--budget {thin['budget']} should do)"
 
 
+def plain_phrase(stored: str) -> str:
+    """Return how the state of an everyday fault, or something that happened, is shown."""
+    return _PLAIN.get(stored, stored)
+
+
 def states_among(services: Iterable[Mapping[str, str]]) -> list[str]:
     """Return the states that the everyday faults of these services have, the best first."""
     found = {state for faults in services for state in faults.values()}
@@ -75,7 +86,7 @@ def states_among(services: Iterable[Mapping[str, str]]) -> list[str]:
 def everyday_phrase(faults: Mapping[str, str]) -> str:
     """Return ``kill, clean stop; not yet: long pause`` for the states of one service's faults."""
     parts = (
-        f"{state}: {', '.join(name for name in faults if faults[name] == state)}"
+        f"{plain_phrase(state)}: {', '.join(name for name in faults if faults[name] == state)}"
         for state in states_among([faults])
     )
     return "; ".join(parts).removeprefix("tried: ")
@@ -83,7 +94,7 @@ def everyday_phrase(faults: Mapping[str, str]) -> str:
 
 def happened_phrase(happened: Mapping[str, int]) -> str:
     """Return ``2 restarts, 1 crash in recovery``; `happened` names everything in the plural."""
+    shown = {plain_phrase(what): count for what, count in happened.items()}
     return ", ".join(
-        counted(count, _FIRST_PLURAL.sub("", what, count=1), what)
-        for what, count in happened.items()
+        counted(count, _FIRST_PLURAL.sub("", what, count=1), what) for what, count in shown.items()
     )

@@ -1,14 +1,21 @@
 """The lines of the terminal that say where nodes stood when they were crashed."""
 
+from __future__ import annotations
+
 import shlex
 from collections.abc import Collection
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from cluster.command_name import CALLED
 from harness.records.explanation import EXPLANATION_FILE, CrashStack, Frame, read_explanation
+from harness.run_result import RunResult
 from harness.store import RunFolder
+from reports.totals import shown_kinds
 from reports.wording import counted
+
+if TYPE_CHECKING:
+    from reports.findings import Card
 
 PLACES_MAX: Final = 3
 _FRAMES_MAX: Final = 3
@@ -17,6 +24,31 @@ _FRAMES_MAX: Final = 3
 def until_option(crash_ns: int) -> str:
     """Return the option with which ``replay --debug`` stops at the call of a crash."""
     return f"--until {(crash_ns + 999) // 1000 / 1e6:.6f}s"
+
+
+def first_card(run: RunFolder, results: RunResult) -> Card | None:
+    """Return the card of the first finding of an invalid run. Raises NotARunFolder."""
+    from reports.findings import cards  # noqa: PLC0415 - workers need no pages
+    from reports.loading import read_run  # noqa: PLC0415 - workers need no pages
+
+    firsts = [kind.first for kind in shown_kinds(results) if not kind.first.is_accepted]
+    return next(iter(cards(firsts[:1], read_run(run).context)), None)
+
+
+def crash_of_story(run: RunFolder, card: Card) -> list[str]:
+    """Return the place of one crash of the story. Those of other nodes would lead away from it."""
+    crashes = [line for line in card.lines if line.stack]
+    nearest = [line for line in card.lines if line.is_nearest_fault] or crashes[-1:]
+    return crash_lines(run, [line.at_us for line in nearest])
+
+
+def main_crash_lines(run: RunFolder) -> list[str]:
+    """Return the place of the crash that a search names; without one, those of other crashes."""
+    if not (lines := crash_lines(run)):
+        return []
+    results = run.read_results()
+    card = first_card(run, results) if results.valid is False else None
+    return (crash_of_story(run, card) if card else []) or lines
 
 
 def crash_lines(run: RunFolder, only_at_us: Collection[int] | None = None) -> list[str]:

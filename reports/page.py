@@ -29,7 +29,7 @@ from harness.records.cause_groups import signature_of
 from harness.records.explanation import Explanation
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
-from reports.accounts import group_phrase, runs_phrase, states_among
+from reports.accounts import group_phrase, plain_phrase, runs_phrase, states_among
 from reports.catalogue import halts_on_purpose
 from reports.clocks import clock_series
 from reports.columns import columns, rows
@@ -151,6 +151,7 @@ def render(data: ReportData) -> str:
         search=results.search,
         runs_phrase=runs_phrase,
         group_phrase=group_phrase,
+        plain_phrase=plain_phrase,
         states_among=states_among,
         seed=results.seed,
         totals=totals(results.search) if results.search else [],

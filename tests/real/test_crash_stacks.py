@@ -1,5 +1,6 @@
 """A simulated failure says at which line its node was crashed, and stays the same run."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -141,6 +142,19 @@ def test_a_search_names_the_line_of_the_armed_call(tmp_path, capsys, program, fu
     assert outer.source.startswith(f"{function}(")
     assert f":{inner.line} in {function}, from server." in capsys.readouterr().out
     assert "hunter2" not in (run / EXPLANATION_FILE).read_text()
+
+
+@pytest.mark.long("variants")
+def test_a_replay_suggests_the_same_crash_as_its_run(tmp_path, capsys):
+    """Of two crashes, both name that of the story."""
+    steps = [*STEPS["acknowledge"], "restore n1", "sleep 200", *STEPS["append_to_log"]]
+    run = failed_run(tmp_path, "-g", steps)
+    assert len(read_explanation(run).stacks) == 2
+    suggestion = re.compile(r"crashed: .*|--until .*")
+    first = suggestion.findall(capsys.readouterr().out)
+
+    assert main(["replay", str(run)]) == 0
+    assert suggestion.findall(capsys.readouterr().out) == first != []
 
 
 @pytest.mark.long("variants")

@@ -61,6 +61,7 @@ def test_an_edited_module_is_named_and_further_seeds_are_tried(reprise, project)
 
     assert (code, data["failed"], data["runs"]) == (0, 1, 1)
     assert data["differs"] == ["fingerprint"]  # of the logs
+    assert "result:    not fixed" in text
     assert text.startswith("INVALID  set on lossy, seed 1\n  ! set: ")
     assert "the program has changed (src/storage/log.py)" in text
     assert "adding 200000" in Path(data["run"], "nodes/n1/node.log").read_text()
@@ -74,6 +75,8 @@ def test_an_edited_module_is_named_and_further_seeds_are_tried(reprise, project)
     assert (code, data["changed_files"]) == (2, ["src/storage/log.py"])
     assert text.startswith("VALID  set on lossy")
     assert "failed in 0 of 3 runs" in text
+    assert "the fix seems to work (exit code 2: not reproduced); search again" in text
+    assert "(in its original place)\n  changed: " in text
 
 
 @pytest.mark.long("variants")

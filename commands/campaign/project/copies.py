@@ -33,7 +33,7 @@ _FILES_OF_A_RUN: Final = ("scenario.toml", "results.json", "nodes", "hosts", "pr
 _NAMES_SHOWN: Final = 5
 _WORDS: Final = {
     "given": "as given",
-    "original": "the original",
+    "original": "in its original place",
     "kept": "the copy that the run has kept",
 }
 

@@ -26,6 +26,7 @@ from commands.campaign.systems.repeats import (
     IN_PROGRESS,
     PASSED,
     REPLAYED,
+    fix_line,
     folder_for_repeats,
     place_lines,
     rate_summary,
@@ -40,7 +41,7 @@ from harness.records.shrunk import shrunk_run
 from harness.run_result import RunResult
 from harness.scenario import Scenario, load_scenario
 from harness.store import RunFolder
-from reports.crash_lines import crash_lines
+from reports.crash_lines import main_crash_lines
 
 RUNS_AFTER_A_CHANGE: Final = 30
 """A bug that shows in one run of seven passes so many once in a hundred times."""
@@ -134,6 +135,10 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
         outcomes = _try_further_seeds(replaying, cause, times, end_s)
         again |= rate_summary(job.run, cause, outcomes["alike"], outcomes.total())
         again["words"] += f"\n{rate_words(again)}{_other_outcomes(outcomes)}"
+        if _program_has_changed(job, again):
+            is_whole = not (job.copy.left_out or job.copy.missing)
+            all_passed = is_whole and outcomes["valid"] == outcomes.total() > 1
+            again["words"] += f"\n{fix_line(again, all_passed=all_passed)}"
     folder = replaying.folder
     again |= {"run": str(folder.path), "report": str(folder.report)}
     conclusion = Conclusion.of_replay(again, replaying.last.results)
@@ -147,7 +152,7 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
         if explains_the_run:
             write_report(job.run)
 
-    places = [*crash_lines(folder), *place_lines(folder)]
+    places = [*main_crash_lines(folder), *place_lines(folder)]
     return msgspec.structs.replace(conclusion, places=places, write_pages=write_pages)
 
 

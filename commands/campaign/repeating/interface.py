@@ -17,7 +17,7 @@ from harness.errors import UserMistake
 from harness.run_result import RunResult
 from harness.scenario import Known, Scenario
 from harness.store import RunFolder, open_run
-from reports.crash_lines import crash_lines
+from reports.crash_lines import main_crash_lines
 
 
 class _Progress(Protocol):
@@ -105,7 +105,7 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
             if summary["interrupted"]
             else ("confirmed" if identical else "not deterministic"),
             write_pages=write_pages,
-            places=crash_lines(shrunk.run),
+            places=main_crash_lines(shrunk.run),
         )
 
 

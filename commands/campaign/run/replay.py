@@ -180,5 +180,6 @@ def _words(differs: list[str], reasons: list[str], fingerprint: str) -> str:
             "the same verdict, history and trace; logs or system calls differ, "
             f"because {' and '.join(reasons)}"
         )
-    verdict = "another verdict" if "verdict" in differs else "the same verdict"
-    return f"{verdict}, but not the same run, because {' and '.join(reasons)}"
+    if "verdict" in differs:
+        return f"the verdict differs from that of the stored run; {' and '.join(reasons)}"
+    return f"the same verdict, but not the same run, because {' and '.join(reasons)}"

@@ -246,11 +246,17 @@ def rate_words(summary: Mapping[str, Any]) -> str:
     if summary.get("runs_before"):
         measured = f"{summary['failed_before']} of {summary['runs_before']}"
         return f"{now}; the old program failed in {measured} when the run was shrunk"
-    return (
-        now
-        if summary["again"]
-        else f"{now}; the rate of the old program is unknown: the run was not shrunk"
-    )
+    if summary["again"]:
+        return now
+    return f"{now}; how often the old program failed is unknown (shrink measures that before a fix)"
+
+
+def fix_line(summary: Mapping[str, Any], *, all_passed: bool = False) -> str:
+    """Return what the `rate_summary` of a changed program says about a fix, and what to do next."""
+    if summary["again"]:
+        return "  result:    not fixed: the same failure came back"
+    result = "the fix seems to work" if all_passed else "this failure did not come back"
+    return f"  result:    {result} (exit code 2: not reproduced); search again to confirm"
 
 
 def place_lines(repeat: RunFolder) -> list[str]:
@@ -277,7 +283,7 @@ def describe_repeats(summary: Mapping[str, Any]) -> str:
         *_failed_otherwise(summary),
         *([f"  another version: it was {before}, and is {program}"] if before != program else []),
         *([f"  {lost} more did not start"] if lost else []),
-        *([f"  {rate_words(summary)}"] if summary["changed_files"] else []),
+        *([f"  {rate_words(summary)}", fix_line(summary)] if summary["changed_files"] else []),
         *place_lines(RunFolder(Path(summary["run"]))),
         f"  run once:  {CALLED} run --scenario {scenario}",
         *([f"  shrink:    {CALLED} shrink {run}"] if summary["again"] else []),

@@ -59,7 +59,8 @@ KINDS_OF_FAULT = {
 _IN_VAIN = {
     "partition": "no partition had an effect: none separated nodes that talk to each other",
     "disk": "no call got an error of its disk: nothing was written or synced while it failed",
-    TEAR: "no write was torn: none across two sectors came in time (option value_bytes)",
+    TEAR: "no write was torn (left half done by a crash): that needs a write across two disk "
+    "sectors; write longer values (-o value_bytes=N, if the client pads to it)",
 }
 
 

@@ -121,6 +121,14 @@ def test_what_happened_once_is_in_the_singular() -> None:
     )
 
 
+def test_stored_terms_are_shown_in_plain_words() -> None:
+    """The keys of ``happened`` are for programs."""
+    assert happened_phrase({"crashes at learned steps": 2, "messages awaited in vain": 1}) == (
+        "2 crashes at a file operation or log line, "
+        "1 crash skipped because the chosen message did not come"
+    )
+
+
 def test_a_checker_that_crashed_is_named_beside_one_that_failed():
     """Its author would otherwise believe that it had found nothing."""
     crashed = check_safely(SimpleNamespace(name="mine", check=lambda _: 1 / 0), None)

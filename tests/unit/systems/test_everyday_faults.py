@@ -194,7 +194,8 @@ def test_only_a_fault_that_struck_in_a_judged_run_is_shown_as_tried():
 
     table = everyday_table(records, ["a: kill", "a: process", "a: messages", "a: burst"])
 
-    words = "burst; in part: messages; not yet: kill; nothing to strike: process"
+    words = "burst; in part: messages; not yet: kill; does not apply: process"
+    assert table["a"]["process"] == "nothing to strike"
     assert everyday_phrase(table["a"]) == words
 
 

@@ -148,6 +148,7 @@ def test_the_runs_of_a_search_add_up(found: Any, capsys) -> None:
     assert (summary.valid, summary.seeds, summary.runs, kept) == (True, 2, counts, [5, 6, 7])
     printed = capsys.readouterr().out
     assert "6 runs in all: 2 valid, 2 unknown, 2 cut off. These do not count as seeds:" in printed
+    assert "cut off by the end of the search" in printed
     assert [printed.count(f"kept: {one['run']}\n") for one in summary.set_aside] == [1, 1]
 
 
