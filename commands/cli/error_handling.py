@@ -127,7 +127,9 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
         if sys.stdout is not None:
             sys.stdout.flush()
     except UserMistake as mistake:
-        return _fail(str(mistake), Exit.MISTAKE)
+        from commands.cli.system_lines import with_system_line
+
+        return _fail(with_system_line(str(mistake)), Exit.MISTAKE)
     except click.exceptions.NoArgsIsHelpError as bare:
         click.echo(bare.format_message(), err=True)
         return Exit.MISTAKE

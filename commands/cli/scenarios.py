@@ -92,9 +92,12 @@ def _with_line(message: str, request: Request, system: Path) -> str:
     if re.search(r": line \d+", message):
         return message
     if message.startswith((f"{system}: ", "faults of the system:")):
-        if system.suffix != ".toml" or not system.is_file():
+        if not system.is_file():
             return message
-        return located(message.removeprefix(f"{system}: "), system, read_text(system))
+        message = message.removeprefix(f"{system}: ")
+        if system.suffix != ".toml":  # `system_lines` adds the line
+            return f"{system}: {message}"
+        return located(message, system, read_text(system))
     if request.path is None:
         return message
     text = read_text(request.path)

@@ -1,8 +1,11 @@
 """A mistake in a plan, a system or a scenario is told with file, line and remedy."""
 
 import pytest
+import yaml
 
+from cluster.systems.compose import loading
 from commands.cli import main
+from commands.cli.system_lines import with_system_line
 
 SCENARIO = """workload = "set"  # nodes = [
 nodes = 3
@@ -84,3 +87,80 @@ def test_a_mistake_names_its_line(*, kind, right, wrong, line, words, tmp_path, 
     assert message.startswith(f"reprise: {file}")
     assert f": line {line}:" in message.replace(",", ":")
     assert words in message
+
+
+PYTHON = """import reprise
+class Cache(reprise.Service):
+    port = 6379
+    def command(self, node): return ["true"]
+class Base(reprise.System):
+    settle_s: float = 0.5
+class App(Base):
+    nodes, port = 1, 7000
+    services = {"cache": Cache}
+    draws = {}
+    faults = ["kill"]
+    def command(self, node):
+        port = node.port
+        return ["true"]
+    def client(self, node): pass
+"""
+COMPOSE = """x-common: &common
+  may_exit: true
+services:
+  db:
+    image: box
+    command: serve
+    scale: 2
+    x-reprise:
+      <<: *common
+      protocol: redis
+      port: 6379
+x-reprise:
+  settle_s: 0.5
+  faults: [kill]
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "right", "wrong", "line"),
+    [
+        ("app.py", "6379", "'x'", 3),
+        ("app.py", "0.5", "-1", 6),
+        ("app.py", "7000", "'x'", 8),
+        ("app.py", ": Cache", ": int", 9),
+        ("app.py", "{}", "{'sync': [1]}", 10),
+        ("app.py", "kill", "kil", 11),
+        ("app.yaml", "true", "3", 2),
+        ("app.yaml", "port: 6379", "client: [a]", 8),
+        ("app.yaml", "protocol", "protocl", 10),
+        ("app.yaml", "redis", "rediss", 10),
+        ("app.yaml", "6379", "x", 11),
+        ("app.yaml", "0.5", "-1", 13),
+        ("app.yaml", "kill", "kil", 14),
+    ],
+)
+def test_a_mistake_in_python_or_in_a_compose_file_names_its_line(
+    *, name, right, wrong, line, tmp_path, capsys, monkeypatch
+):
+    """The line is the one that sets the attribute or key, also in a base or behind an anchor."""
+    text = (PYTHON if name == "app.py" else COMPOSE).replace(right, wrong)
+    (file := tmp_path / name).write_text(text)
+    monkeypatch.setattr(loading, "resolved", lambda _: yaml.safe_load(text))
+    monkeypatch.setattr(loading, "images_of", lambda _: {"db": {"Id": "1"}})
+    monkeypatch.setattr("commands.campaign.project.systems.with_test_commands", lambda one: one)
+
+    assert main(["run", "set", "--system", str(file), "--store", str(tmp_path / "store")]) == 254
+    assert capsys.readouterr().err.startswith(f"reprise: {file}: line {line}: ")
+
+
+def test_a_mistake_in_an_override_file_names_that_file(tmp_path):
+    """Their lists are merged, so the wrong value tells the file. Other messages get no line."""
+    (file := tmp_path / "compose.yaml").write_text(COMPOSE)
+    (override := tmp_path / "compose.override.yaml").write_text("x-reprise: {faults: [paus]}")
+
+    assert with_system_line(f"{file}: faults: 'paus'") == f"{override}: line 1: faults: 'paus'"
+    assert with_system_line(f"{file}: faults: 'kill'") == f"{file}: line 14: faults: 'kill'"
+    for other in (f"{file}: service db: volumes: no", "gone.py: port: no", "gone.yml: port: no"):
+        assert with_system_line(other) == other

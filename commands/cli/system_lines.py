@@ -1,0 +1,119 @@
+"""Find the line that a mistake in a Python system or in ``x-reprise`` is about.
+
+Such a message begins with the file, perhaps a service, and the attribute or key:
+``app.py: service cache: port: 'x' is not allowed; ...``. For TOML see `harness.toml_places`.
+"""
+
+import ast
+import inspect
+import re
+import sys
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+from cluster.systems.compose.keys import SETTINGS
+from cluster.systems.compose.surroundings import Surroundings, text_of
+from cluster.systems.system import System
+from cluster.systems.user_code import UserLoader
+from harness.errors import UserMistake
+from harness.text_files import read_bytes
+from harness.toml_reader import BYTES_MAX
+
+_Place = tuple[Path, int]
+
+_MISTAKE: Final = re.compile(
+    r"(?:^|(?<=: ))(?P<file>[^:\n]+\.(?:py|ya?ml)): "
+    r"(?:(?:the )?service (?P<service>[\w.-]+): )?"
+    rf"(?P<settings>{SETTINGS}(?P<top> at the top)?(?: has no key '|:? ))?"
+    r"(?P<key>[\w-]+)"
+)
+
+
+def with_system_line(message: str) -> str:
+    """Return `message` with the line, and with the file that has it: it may be inherited."""
+    if named := _MISTAKE.search(message):
+        given = Path(named["file"])
+        find = _in_python if given.suffix == ".py" else _in_compose
+        # The mistake itself must be told even if its file can no longer be read.
+        with suppress(ImportError, OSError, RecursionError, SyntaxError, ValueError, UserMistake):
+            for file, line in find(given.absolute(), named):
+                shown = named["file"] if file.samefile(given) else file
+                start, end = named.span("file")
+                return f"{message[:start]}{shown}: line {line}{message[end:]}"
+    return message
+
+
+def _in_python(file: Path, named: re.Match[str]) -> Iterator[_Place]:
+    """Yield where the attribute is set; for a service that lacks it, where that is listed."""
+    systems = [
+        value
+        for name, module in [*sys.modules.items()]
+        if _file_of(name) == file.resolve()
+        for value in vars(module).values()
+        if inspect.isclass(value) and issubclass(value, System) and value.__module__ == name
+    ]
+    for system in systems[-1:]:  # any other is a base
+        if named["service"]:
+            yield from _definitions(system.services.get(named["service"]), named["key"])
+        yield from _definitions(system, "services" if named["service"] else named["key"])
+
+
+def _file_of(module: str) -> Path | None:
+    """Return the file of a loaded module, if it is the user's."""
+    loader = inspect.getattr_static(sys.modules.get(module), "__loader__", None)
+    return Path(loader.path) if isinstance(loader, UserLoader) else None
+
+
+def _definitions(kind: object, name: str) -> Iterator[_Place]:
+    owner = next((one for one in getattr(kind, "__mro__", ()) if name in vars(one)), None)
+    if owner and (file := _file_of(owner.__module__)):
+        for node in ast.walk(ast.parse(read_bytes(file, BYTES_MAX))):
+            if isinstance(node, ast.ClassDef) and node.name == owner.__name__:
+                yield from ((file, one.lineno) for one in reversed(node.body) if _sets(one, name))
+
+
+def _sets(statement: ast.stmt, name: str) -> bool:
+    if isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+        return statement.name == name
+    names = (one for one in ast.walk(statement) if isinstance(one, ast.Name))
+    return any(one.id == name and isinstance(one.ctx, ast.Store) for one in names)
+
+
+def _in_compose(file: Path, named: re.Match[str]) -> Iterator[_Place]:
+    """Yield where the key is set; if it is nowhere, the ``x-reprise`` that the message names."""
+    import yaml
+
+    try:
+        trees = {one: yaml.compose(text_of(one)) for one in reversed(Surroundings(file).merged)}
+    except yaml.YAMLError:
+        return
+    tables = [[SETTINGS]]
+    if node := named["service"]:  # the nodes of a service with replicas have numbers
+        tables = [["services", one, SETTINGS] for one in (node, re.sub(r"-\d+$", "", node))]
+    ways = [[*table, named["key"]] for table in tables]
+    if not node and not named["top"]:  # the system also has the keys of its own nodes
+        ways.append(["services", "*", SETTINGS, named["key"]])
+    found = [
+        (part, key, value)
+        for way in ways + (tables if named["settings"] else [])
+        for part, tree in trees.items()
+        for key, value in _entries(tree, way)
+    ]
+    # Lists of several files are merged, so the place with the quoted value comes first.
+    if quoted := re.match(r"[^;']*('[^']*')", named.string[named.end() :]):
+        found.sort(key=lambda one: quoted[1] not in repr(one[2]) or one[1].value == SETTINGS)
+    yield from ((part, key.start_mark.line + 1) for part, key, _ in found)
+
+
+def _entries(table: Any, way: list[str]) -> Iterator[tuple[Any, Any]]:
+    """Yield the YAML nodes of key and value at the end of `way`, also through ``<<``."""
+    pairs = table.value if table and table.id == "mapping" else []
+    for key, value in pairs:
+        if way[0] in (key.value, "*"):
+            yield from _entries(value, way[1:]) if way[1:] else [(key, value)]
+    for key, value in pairs:
+        if key.value == "<<":
+            for merged in value.value if value.id == "sequence" else [value]:
+                yield from _entries(merged, way)
