@@ -7,7 +7,7 @@ is read, and what they read when it is printed.
 
 import re
 from collections.abc import Container, Iterable
-from typing import Final, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
 Place = Literal["nemesis", "operation", "step", "event"]
 
@@ -35,7 +35,15 @@ STORED: Final = {
 """By name. All other faults are stored under their names."""
 
 _NAMES: Final = {word: name for name, words in STORED.items() for word in words if word}
+_OF_ABILITIES: Final = {
+    "link-faults": "bad-link",
+    "disk-faults": "disk",
+    "file-faults": "damage",
+    "process-kills": "kill-process",
+}
 _VERB: Final = re.compile(r"\S+")
+_NOTED_VERB: Final = re.compile(r"(?<=\d s: )\S+(?= \S*$)")
+"""As in ``1.50 s: cut n1,n2``."""
 
 
 def fault_name(word: str) -> str:
@@ -46,6 +54,16 @@ def fault_name(word: str) -> str:
 def listed_faults(words: Iterable[str]) -> str:
     """Return the names of these faults, separated by commas."""
     return ", ".join(map(fault_name, words))
+
+
+def listed_needs(abilities: Iterable[str]) -> str:
+    """Return what a world lacks; an ability that is a fault has the name of that."""
+    return listed_faults(_OF_ABILITIES.get(one, one) for one in abilities)
+
+
+def shown_word(word: str, place: Place) -> str:
+    """Return the name for a `word` that `place` stores. Any other may be the user's own."""
+    return fault_name(word) if stored_word(word, place) == word else word
 
 
 def stored_word(word: str, place: Place) -> str:
@@ -67,3 +85,20 @@ def stored_step(step: str) -> str:
 def shown_step(step: str) -> str:
     """Return a stored step with the name of its fault."""
     return _VERB.sub(lambda verb: fault_name(verb[0]), step, count=1)
+
+
+def shown_value(value: Any) -> Any:
+    """Return the value of a fault; that of an episode with the names in its steps and notes."""
+    if not isinstance(value, dict):
+        return value
+    shown = dict(value)
+    for key, verb in (("steps", _VERB), ("seen", _NOTED_VERB)):
+        if isinstance(texts := value.get(key), list):
+            shown[key] = [
+                verb.sub(_named, one, count=1) if isinstance(one, str) else one for one in texts
+            ]
+    return shown
+
+
+def _named(verb: re.Match[str]) -> str:
+    return shown_word(verb[0], "step")

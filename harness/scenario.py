@@ -26,6 +26,8 @@ from harness.errors import UserMistake, allowed_names
 from harness.fault_names import (
     fault_name,
     listed_faults,
+    shown_value,
+    shown_word,
     stored_nemeses,
     stored_step,
     stored_word,
@@ -301,6 +303,25 @@ def _stored_moment(when: Any, operations: Mapping[str, str]) -> Any:
     if when.event == "fault":
         when = replace(when, action=stored_word(when.action, "event"))
     return replace(when, after=_stored_moment(when.after, operations))
+
+
+def with_fault_names(dumped: str) -> str:
+    """Return a text of `dump_scenario` with the names of its faults. It loads as the same."""
+    raw = parse_toml(dumped)
+    raw["nemesis"] = [shown_word(word, "nemesis") for word in raw["nemesis"]]
+    moments = [fault["when"] for fault in raw["faults"]]
+    for when in moments:
+        moments += filter(None, [when.get("after")])
+    names = {fault["f"]: shown_word(fault["f"], "operation") for fault in raw["faults"]}
+    awaited = {when.get("f") for when in moments}  # a client's operation may have such a name
+    for table in (*raw["faults"], *moments):
+        if (name := names.get(table.get("f"))) and name not in awaited:
+            table["f"] = name
+        if table.get("event") == "fault" and "action" in table:
+            table["action"] = shown_word(table["action"], "event")
+        if "value" in table:
+            table["value"] = shown_value(table["value"])
+    return dumps(raw)
 
 
 def _is_dumped(raw: Mapping[str, Any]) -> bool:

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.fault_names import fault_name
+from harness.fault_names import fault_name, shown_value
 from harness.history.operation import NEMESIS, Operation
 from harness.history.promised import is_call
 from reports.wording import compact
@@ -130,9 +130,10 @@ def _row(invoked: Operation, completed: Operation | None, end_ns: int, text: str
 
 def _text(invoked: Operation, completed: Operation | None) -> str:
     """Return argument, result and error."""
-    text = compact(invoked.value)
+    is_fault = invoked.process == NEMESIS
+    text = compact(shown_value(invoked.value) if is_fault else invoked.value)
     if completed is not None:
-        result = compact(completed.value)
+        result = compact(shown_value(completed.value) if is_fault else completed.value)
         if is_call(completed.value):  # it has the arguments too
             text = result
         elif result and result != text:

@@ -7,10 +7,10 @@ import msgspec
 
 from cluster.trace import Event
 from harness.checkers.run.circumstances import compared, elements_of, steps_of_loss
-from harness.history.operation import Operation
+from harness.history.operation import NEMESIS, Operation
 from reports.catalogue import entries_phrase
 from reports.operation_context import answer_to
-from reports.wording import ROLES, compact, counted
+from reports.wording import ROLES, compact, counted, injection_phrase
 
 OPERATIONS_MAX: Final = 12
 """Maximum number of operations on a card."""
@@ -86,6 +86,8 @@ def invocation_phrase(one: Named) -> str:
 
 def _operation_phrase(operation: Operation) -> str:
     """Return ``ok write 5 at n1``."""
+    if operation.process == NEMESIS:
+        return injection_phrase(operation)
     text = f"{operation.type} {operation.f} {compact(operation.value)}".rstrip()
     text += f" ({operation.error})" if operation.error else ""
     return text + (f" at {operation.node}" if operation.node else "")

@@ -53,6 +53,7 @@ from reports.operation_context import (
 from reports.story import story
 from reports.svg import cycle
 from reports.wording import (
+    INJECTOR,
     ROLES,
     compact,
     counted,
@@ -396,7 +397,7 @@ def _operation_lines(
         Line(
             at_us=end.time_ns // 1000,
             offset=offset_phrase(end.time_ns - at_ns),
-            who="nemesis" if end.process == NEMESIS else f"client {end.process}",
+            who=INJECTOR if end.process == NEMESIS else f"client {end.process}",
             sign=end.type,
             text=text,
             here=end is one.ended and end.time_ns == at_ns,

@@ -5,11 +5,12 @@ It is made from the files in the folder ``shrunk``. A shrunk run is short enough
 completely; its charts are in the report of the run, which is linked.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from itertools import zip_longest
-from typing import Any, Final
+from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.trace import (
     Event,
@@ -22,10 +23,6 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.fault_names import (
-    fault_name,
-    shown_step,
-)
 from harness.history.operation import NEMESIS, Operation
 from harness.records.failure_cause import findings_of
 from harness.records.shrunk import Shrunk, ShrunkFiles
@@ -34,7 +31,7 @@ from reports.key_steps import KeySteps, key_steps
 from reports.loading import read_run
 from reports.page import ReportData, render_template
 from reports.verdicts import failure_headline, portable_command
-from reports.wording import compact, event_phrase, time_phrase
+from reports.wording import INJECTOR, compact, event_phrase, injection_phrase, time_phrase
 
 EVENTS_MAX: Final = 150
 """Maximum number of listed events. For a longer run the page says how many are missing."""
@@ -124,25 +121,10 @@ def _operation(operation: Operation) -> RunEvent:
 
 
 def _fault(invoked: Operation, completed: Operation | None) -> RunEvent:
-    """Return one line for both ends of a fault, with those parts of its value that
-    say something.
-    """
-    value = (completed.value if completed else None) or invoked.value
-    if isinstance(value, Mapping) and "steps" in value:  # an episode
-        steps = map(shown_step, value["steps"])
-        value = f"{' → '.join(steps)} ({'; '.join(value.get('seen', ()))})"
-    elif isinstance(value, Mapping):
-        value = ", ".join(f"{name} {_words(part)}" for name, part in value.items() if part)
-    text = f"{fault_name(invoked.f)} {_words(value)}".rstrip()
-    if completed and completed.error:
-        text += f" ({completed.error})"
-    return _line(invoked.time_ns, "nemesis", "fault" if is_fault(invoked.f) else "routine", text)
-
-
-def _words(value: Any) -> str:
-    if isinstance(value, list) and all(isinstance(part, str) for part in value):
-        return " ".join(value)
-    return value if isinstance(value, str) else compact(value)
+    """Return one line for both ends of a fault."""
+    last = completed or invoked
+    text = injection_phrase(replace(last, value=last.value or invoked.value))
+    return _line(invoked.time_ns, INJECTOR, "fault" if is_fault(invoked.f) else "routine", text)
 
 
 def _event(event: Event) -> RunEvent:

@@ -6,6 +6,7 @@ from typing import Final
 import msgspec
 
 from reports.findings import Card, Line
+from reports.wording import INJECTOR
 
 _MARGIN: Final = 0.08
 _MARGIN_MIN_US: Final = 1_000
@@ -59,7 +60,7 @@ def story_chart(card: Card) -> StoryChart | None:
 
 def _before_a_long_wait(lines: Sequence[Line], at_us: int) -> list[int]:
     """Return the times up to the last event at a node, if a client saw the result much later."""
-    at_nodes = [one for one in lines if one.sign not in _OF_CLIENTS and one.who != "nemesis"]
+    at_nodes = [one for one in lines if one.sign not in _OF_CLIENTS and one.who != INJECTOR]
     last_us = max((line.at_us for line in at_nodes), default=-1)
     early = [line for line in lines if line.at_us <= last_us]
     if not any(line.sign in _OF_CLIENTS for line in early):  # faults alone tell no story

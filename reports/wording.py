@@ -49,6 +49,8 @@ from cluster.trace import (
 from harness.checkers.invariant_names import DURABLE_WRITES, writer_name
 from harness.checkers.run.assertions import unread_words
 from harness.checkers.run.assertions import words as assertion_words
+from harness.fault_names import fault_name, shown_value
+from harness.history.operation import Operation
 from harness.history.promised import ARGS, RESULT, has_answer, is_call
 
 VALUE_LENGTH_MAX: Final = 120
@@ -69,10 +71,13 @@ ROLES: Final = {"pre_candidate": "pre-candidate"}
 
 _WRITER: Final = re.compile(r"(?:\bnode |(?<=belongs to ))([0-9a-f]{16})\b")
 
+INJECTOR: Final = "faults"
+"""What pages call the nemesis, beside clients and nodes."""
+
 _FAULTS: Final = {
     "cut": "the partition",
     "cut-clients": "the partition between the clients and",
-    "degrade": "the fault of the links",
+    "degrade": "the bad links",
     "pause": "the pause of",
     "clean-stop": "the clean stop of",
     "kill-process": "the kill of one process of",
@@ -398,15 +403,36 @@ def _some_files(files: Sequence[str]) -> str:
 
 def fault_phrase(fault: Fault) -> str:
     """Return a fault as a noun: ``the partition n1 | n2 n3``."""
-    name = _FAULTS.get(fault.action, f"the fault {fault.action} of")
-    return f"{name} {links_phrase(fault.target)}" if fault.target else f"the fault {fault.action}"
+    plain = f"the fault {fault_name(fault.action)}"
+    name = _FAULTS.get(fault.action, f"{plain} of")
+    return f"{name} {links_phrase(fault.target)}" if fault.target else plain
+
+
+def injection_phrase(operation: Operation) -> str:
+    """Return an operation of the nemesis, with those parts of its value that say something."""
+    value = shown_value(operation.value)
+    if isinstance(value, Mapping) and "steps" in value:  # an episode
+        seen = "; ".join(value.get("seen", ()))
+        value = " → ".join(value["steps"]) + (f" ({seen})" if seen else "")
+    elif isinstance(value, Mapping):
+        value = ", ".join(f"{name} {_plain(part)}" for name, part in value.items() if part)
+    text = f"{fault_name(operation.f)} {_plain(value)}".rstrip()
+    return f"{text} ({operation.error})" if operation.error else text
+
+
+def _plain(value: Any) -> str:
+    if isinstance(value, list) and all(isinstance(part, str) for part in value):
+        return " ".join(value)
+    return value if isinstance(value, str) else compact(value)
 
 
 def _fault(event: Fault) -> str:
     if event.action in _FAULTS and event.target:
         return f"fault: {fault_phrase(event)}"
     amount = [str(event.amount)] if event.amount else []
-    return " ".join(["fault:", event.action, *amount, links_phrase(event.target)]).rstrip()
+    return " ".join(
+        ["fault:", fault_name(event.action), *amount, links_phrase(event.target)]
+    ).rstrip()
 
 
 _PHRASES: Final[dict[type, Callable[[Any], str]]] = {

@@ -52,7 +52,7 @@ function threadRows(operations) {
   const threads = [];
   for (const [process, period] of byProcess) {
     if (process === NEMESIS) {
-      threads.push({ name: "nemesis", first: NEMESIS, until: Infinity, rows: period.rows });
+      threads.push({ name: "faults", first: NEMESIS, until: Infinity, rows: period.rows });
       continue;
     }
     const free = threads.find((thread) => thread.until <= period.begin);

@@ -437,7 +437,7 @@ function drawDense(pen, operations, from, to, y) {
 
 function operationWords(operations, row) {
   const text = operations.texts[row];
-  const who = operations.process[row] === NEMESIS ? "nemesis" : `client ${operations.process[row]}`;
+  const who = operations.process[row] === NEMESIS ? "faults" : `client ${operations.process[row]}`;
   return [
     `${operations.types[operations.type[row]]}: ${operations.fs[operations.f[row]]} ${text || ""}`,
     `${who}${operations.nodes[operations.node[row]] ? " at " + operations.nodes[operations.node[row]] : ""}`,

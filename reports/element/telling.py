@@ -28,7 +28,7 @@ from reports.element.subject import Subject, subject_of
 from reports.fault_spans import PairedFault, paired_faults
 from reports.finding_context import Context
 from reports.finding_operations import Named
-from reports.wording import compact
+from reports.wording import INJECTOR, compact
 from workloads.recognisable import FOLLOWED, is_recognisable
 
 _REQUESTS_MAX: Final = 4
@@ -216,7 +216,7 @@ def _stall(until_ns: int, context: Context) -> tuple[list[Step], list[PairedFaul
     for began_ns, ended_ns, episode in episodes(context.history):
         if episode.get("is_overdue") and ended_ns <= until_ns:
             name = episode.get("entry") or "; ".join(map(shown_step, episode.get("steps", ())))
-            step = Step(ended_ns, "nemesis", STALL, f"work is overdue after the episode: {name}")
+            step = Step(ended_ns, INJECTOR, STALL, f"work is overdue after the episode: {name}")
             return [step], [one for one in faults if one.touches(began_ns, ended_ns)][-2:]
     return [], faults[-1:]
 

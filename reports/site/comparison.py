@@ -12,7 +12,7 @@ from harness.run_result import RunResult
 from reports.columns import rows
 from reports.facts import single_facts, tables
 from reports.results.run_data import Result
-from reports.wording import compact, duration_phrase, time_phrase
+from reports.wording import INJECTOR, compact, duration_phrase, injection_phrase, time_phrase
 
 NEAR: Final = 3
 """Number of operations shown before and after the first difference."""
@@ -131,6 +131,8 @@ def _event(history: Sequence[Operation], place: int) -> str:
     if place >= len(history):
         return "(the history has ended)"
     one = history[place]
-    who = "nemesis" if one.process == NEMESIS else f"client {one.process}"
+    if one.process == NEMESIS:
+        return f"{one.time_ns / 1e9:.6f} s {INJECTOR} {injection_phrase(one)}"
+    who = f"client {one.process}"
     words = [f"{one.time_ns / 1e9:.6f} s", who, one.type, one.f, compact(one.value), one.error]
     return " ".join(word for word in words if word)

@@ -106,7 +106,7 @@ def test_shrinking_ends_in_one_fault_and_a_test(copied, reprise) -> None:
     assert 1 <= shrunk["failed"] <= shrunk["runs"] == 10, "its own seed, and nine others"
     scenario = tomllib.loads((copied / "shrunk/scenario.toml").read_text())
     assert [step["f"] for step in scenario["options"]["exact_operations"]] == ["add"]
-    assert 'f = "power-loss"' in Path(shrunk["test"]).read_text()
+    assert 'f = "power"' in Path(shrunk["test"]).read_text()
     assert Path(shrunk["page"]).exists()
 
 

@@ -20,6 +20,7 @@ from commands.campaign.reference.world_abilities import (
 from commands.campaign.run.options import check_options
 from commands.campaign.run.world_errors import UnsupportedByWorld, world_errors
 from harness.errors import UserMistake
+from harness.fault_names import listed_needs
 from harness.scenario import Scenario, workloads_in
 from workloads.antithesis import TEST_COMMANDS
 from workloads.catalogue import WORKLOADS
@@ -55,7 +56,7 @@ def check_requirements(scenario: Scenario) -> None:
     if missing:
         able = sorted(world for world, words in CAPABILITIES.items() if plan.needs <= words)
         raise UnsupportedByWorld(
-            f"the world {scenario.world!r} does not support {', '.join(missing)}, "
+            f"the world {scenario.world!r} does not support {listed_needs(missing)}, "
             "which the nemeses need; "
             "worlds that do: "
             f"{', '.join(able) or 'none'}{_with_mounted_disks(scenario, plan.needs)}"

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from commands.campaign.shrink.episode_passes import acting_steps, without_acting_steps
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, moment_s
 from commands.campaign.shrink.smaller_scenarios import with_fewer_nodes
+from harness.fault_names import fault_name
 from harness.list_shrinking import without
 from harness.scenario import At, FaultEntry
 from nemesis.episodes.steps import with_fewer_steps
@@ -251,7 +252,7 @@ def singles_left_out(schedule: RecordedSchedule) -> Iterator[tuple[str, Recorded
     """
     for position, fault in enumerate(schedule.faults):
         rest = _without_faults(schedule, slice(position, position + 1))
-        yield f"the fault {fault.f} at {moment_s(fault):g} s", rest
+        yield f"the fault {fault_name(fault.f)} at {moment_s(fault):g} s", rest
     for position, step in enumerate(schedule.steps):
         when = "after the healing" if step.last else f"at {step.at_s:g} s"
         rest = _without_steps(schedule, slice(position, position + 1))

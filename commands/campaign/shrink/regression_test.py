@@ -16,7 +16,7 @@ from harness.checkers.signature import cause_in
 from harness.records.failure_cause import Cause, findings_of
 from harness.records.project import Project, read_project
 from harness.records.shrunk import TEST_FILE, FailureRate
-from harness.scenario import Scenario, dump_scenario, workloads_in
+from harness.scenario import Scenario, dump_scenario, with_fault_names, workloads_in
 from harness.store import RunFolder, hide_from_pytest
 
 SEEDS_MIN, SEEDS_MAX = 5, 30
@@ -60,7 +60,11 @@ PROJECT = reprise.find_project(__file__, {arguments})
 
 
 def write_test(run: RunFolder, scenario: Scenario, cause: Cause, rate: FailureRate | None) -> Path:
-    """Write the test for the stored shrunk `run`, which had `scenario`, and return its file."""
+    """Write the test for the stored shrunk `run`, which had `scenario`, and return its file.
+
+    People read and edit both the test and the scenario file, so these get the names of the faults.
+    """
+    run.write_scenario(with_fault_names(run.read_scenario()))
     project = read_project(run.path)
     arguments = [] if project is None else [project.main, project.place]
     given = ", ".join(repr(one) for one in arguments if one != ".")
@@ -71,7 +75,7 @@ def write_test(run: RunFolder, scenario: Scenario, cause: Cause, rate: FailureRa
         of=", program in {PROJECT}" if project else "",
         seed=scenario.seed,
         seeds=seeds_needed(rate),
-        scenario=_literal(dump_scenario(_portable(scenario, project, run))),
+        scenario=_literal(with_fault_names(dump_scenario(_portable(scenario, project, run)))),
     )
     (file := run.path / TEST_FILE).write_text(text, encoding="utf-8")
     hide_from_pytest(run.path)

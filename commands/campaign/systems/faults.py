@@ -28,6 +28,7 @@ from harness.errors import UserMistake
 from harness.fault_names import (
     fault_name,
     listed_faults,
+    listed_needs,
 )
 from harness.generator import SECOND_NS, Generatorish
 from harness.runner.client import Nemesis
@@ -236,9 +237,10 @@ def check_faults(
                 f"world than ssh; {scenario.system} lacks one of these"
             )
         if lacking:
+            needs = listed_needs(lacking).replace("moments", "a simulation (--world sim)")
             raise UnsupportedByWorld(
                 f"{scenario.system} cannot have these faults in the world {scenario.world}: "
-                f"they need {', '.join(lacking).replace('moments', 'a simulation (--world sim)')}"
+                f"they need {needs}"
             )
         return []
     about = {"nodes": node_names(scenario.nodes), "scope": Scope(nodes=(), verbs=())}
@@ -254,10 +256,16 @@ def check_faults(
         if name not in possible:
             lacking = sorted(NEMESES[name](about).needs - able)
             reason = (
-                f"it needs {', '.join(lacking)}" if lacking else "it is for the reference cluster"
+                f"it needs {listed_needs(lacking)}"
+                if lacking
+                else "it is for the reference cluster"
             )
             if scenario.nodes == 1 and {"cut", "link-faults"} & set(lacking):
                 reason = "it needs two nodes or more"
+            if {"clock-rate", "moments"} & set(lacking):
+                reason = "it needs a simulation (--world sim)"
+            if "file-faults" in lacking:
+                reason = f"it needs another world than {scenario.world}"
             if "minority" in lacking:
                 reason = "it needs three nodes or more"
             if "realtime" in lacking:

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.checkers.traits import Traits
+from harness.fault_names import fault_name, shown_word
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import THERE, After, At, FaultEntry, InOrder
 from harness.triggers import Trigger, conditions_of
@@ -69,7 +70,7 @@ def _missing_fault_text(fault: FaultEntry) -> str:
     if isinstance(when, At):
         awaited = f"{when.time_s:g} s"
     elif isinstance(when, After):
-        awaited = f"{when.f} ({when.type}) number {when.nth}"
+        awaited = f"{shown_word(when.f, 'operation')} ({when.type}) number {when.nth}"
     elif isinstance(when, InOrder):
         awaited = (
             f"{when.invoked} operations invoked, {when.completed} completed, "
@@ -77,13 +78,16 @@ def _missing_fault_text(fault: FaultEntry) -> str:
         )
     else:
         awaited = _trigger_text(when)
-    return f"the run ended before the fault {fault.f!r}, which waited for {awaited}"
+    return f"the run ended before the fault {fault_name(fault.f)!r}, which waited for {awaited}"
 
 
 def _trigger_text(trigger: Trigger) -> str:
     """Return a trigger as text: ``point snap.renamed number 2 on follower, after leader-changed
     number 1``.
     """
-    text = " ".join([trigger.event, *map(str, conditions_of(trigger).values())])
+    words = map(str, conditions_of(trigger).values())
+    text = " ".join(
+        [trigger.event, *(map(fault_name, words) if trigger.event == "fault" else words)]
+    )
     text += f" number {trigger.nth}" + (f" on {trigger.on}" if trigger.on else "")
     return text if trigger.after is None else f"{text}, after {_trigger_text(trigger.after)}"

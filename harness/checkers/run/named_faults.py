@@ -13,6 +13,7 @@ from harness.checkers.evidence import finding
 from harness.checkers.run.crash_facts import KINDS_OF_FAULT
 from harness.checkers.run.fault_effects import effects_of, may_use_disk, without_effect
 from harness.checkers.traits import Traits
+from harness.fault_names import shown_word
 from harness.history.operation import NEMESIS, Operation
 
 _CRASH_POINT = "crash-point"
@@ -45,9 +46,7 @@ class NamedFaults:
             else "it waits for an operation that succeeds, and none did: see the logs of the nodes"
         )
         evidence = [
-            finding(
-                self.name, "stimulus", f"the nemesis {name!r} was asked for and never struck; {why}"
-            )
+            finding(self.name, "stimulus", f"{_asked_for(name)} and never struck; {why}")
             for name, count in counts.items()
             if not count
         ]
@@ -56,11 +55,15 @@ class NamedFaults:
             if missed := sum(idle[action] for action in KINDS_OF_FAULT.get(name, ())):
                 counts[name] = max(0, counts[name] - missed)
                 if not counts[name] and (why := _why_in_vain(name, run)):
-                    what = f"the nemesis {name!r} was asked for and had no effect: {why}"
+                    what = f"{_asked_for(name)} and had no effect: {why}"
                     evidence.append(finding(self.name, "stimulus", what))
         return Verdict(
             valid="unknown" if evidence else True, facts={"named_faults": counts}, evidence=evidence
         )
+
+
+def _asked_for(name: str) -> str:
+    return f"the nemesis {shown_word(name, 'nemesis')!r} was asked for"
 
 
 def _why_in_vain(name: str, run: Run) -> str:

@@ -148,7 +148,7 @@ def test_faults_after_the_last_operation_do_not_count():
         ),
         (
             [Fault(**incarnation("", 80), action="cut", target="n1>n3 n3>n1")],
-            "cut of n1>n3 n3>n1 was not undone",
+            "partition of n1>n3 n3>n1 was not undone",
         ),
         (
             [Fault(**incarnation("n3", 80), action="disk-eio", target="n3")],

@@ -73,7 +73,7 @@ def test_what_is_named_is_asked_of_the_world_whatever_the_seed_draws() -> None:
     """A search does not find at its tenth seed that the world lacks something."""
     for seed in range(10):
         scenario = Scenario(workload="set", nemesis=["kill", "packet"], seed=seed, world="local")
-        with pytest.raises(UnsupportedByWorld, match="link-faults"):
+        with pytest.raises(UnsupportedByWorld, match="does not support bad-link"):
             check_requirements(scenario)
 
 

@@ -5,9 +5,11 @@ import pytest
 from commands.campaign.subjects.known_names import known
 from commands.campaign.systems.faults import check_faults
 from harness.fault_names import STORED, shown_step, stored_nemeses, stored_step, stored_word
-from harness.scenario import Scenario, ScenarioError, load_scenario
+from harness.history.operation import Operation
+from harness.scenario import Scenario, ScenarioError, dump_scenario, load_scenario, with_fault_names
 from nemesis.catalogue import NEMESES, OPERATIONS
 from nemesis.episodes.steps import VERBS
+from reports.wording import injection_phrase
 
 EXACT = """workload = "set"
 [[faults]]
@@ -53,3 +55,23 @@ def test_a_mistake_offers_only_the_names():
     """Nobody learns an old word from it."""
     with pytest.raises(ScenarioError, match=r"did you mean 'wrong-clock'(?!.*realtime)"):
         load_scenario('workload = "set"\nnemesis = ["wrongclock"]', known())
+
+
+def test_a_scenario_with_names_loads_as_the_stored_one():
+    """A shrunk scenario is written so."""
+    stored = load_scenario(EXACT.format(f="power-loss", verb="cut"), known())
+    text = with_fault_names(dump_scenario(stored))
+
+    assert "power-loss" not in text
+    assert '"cut' not in text
+    assert load_scenario(text, known()) == stored
+    assert with_fault_names(text) == text
+
+
+def test_a_page_tells_an_episode_with_the_names():
+    """So it does in the notes of what the steps have hit."""
+    value = {"steps": ["cut leader", "heal"], "seen": ["1.00 s: cut n2"]}
+
+    told = injection_phrase(Operation(f="episode", value=value))
+
+    assert told == "episode partition leader → heal (1.00 s: partition n2)"

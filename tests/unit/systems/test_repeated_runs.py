@@ -207,7 +207,7 @@ def test_shrinking_leaves_the_fault_that_matters(failed_run: RunFolder, system: 
     scenario = RunFolder(failed_run.path / "shrunk").read_scenario()
     assert summary["after"] == {"faults": 1, "seconds": 2.0, "clients": 1, "operations": 13}
     assert (summary["failed"], summary["complete"]) == (PROOF, True)
-    assert 'f = "power-loss"' in scenario
+    assert 'f = "power"' in scenario
     assert 'system = "redis"' in scenario
 
 

@@ -37,6 +37,7 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
 from harness.checkers.traits import Traits
+from harness.fault_names import fault_name
 from harness.history.operation import Operation
 
 UNDONE_BY = {
@@ -190,7 +191,7 @@ class _EndState:
         for faults in self._faults.values():
             for target, action in faults.items():
                 if node in target.replace(">", " ").split():
-                    return f"{action} of {target} was not undone"
+                    return f"{fault_name(action)} of {target} was not undone"
         return self._missing_quorum(group)
 
     def _missing_quorum(self, group: int) -> str:
