@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import importlib
 import re
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -186,6 +187,19 @@ def test_links_lead_to_files_and_headings() -> None:
     ]
 
     assert broken == []
+
+
+def test_the_pages_of_the_wheel_link_only_to_its_files() -> None:
+    """An installed package has neither tests nor the scripts of benchmarks."""
+    targets = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["build"][
+        "targets"
+    ]
+    included = targets["wheel"]["force-include"]
+    shipped = [(ROOT / one).resolve() for one in included if included[one] == f"reprise/{one}"]
+    pages = [page for one in shipped for page in (one, *one.rglob("*.md")) if page.suffix == ".md"]
+    linked = {file for page in pages for file, _ in links(page)}
+
+    assert [file for file in linked if not any(map(file.is_relative_to, shipped))] == []
 
 
 def test_every_page_is_in_the_index() -> None:
