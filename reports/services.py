@@ -10,6 +10,12 @@ def service_name(results: RunResult, service: str) -> str:
     return results.system if service == OWN and results.system else service
 
 
+def service_label(results: RunResult, service: str) -> str:
+    """Return `service_name`; for the main nodes with these, since the whole has the same name."""
+    nodes = (results.node_groups or by_service(results.nodes)).get(OWN) if service == OWN else None
+    return service_name(results, service) + (f" ({', '.join(nodes)})" if nodes else "")
+
+
 def services_phrase(results: RunResult) -> str:
     """Return each service with its nodes; ``""`` if the system has only its own."""
     phrases = []

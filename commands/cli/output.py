@@ -46,7 +46,7 @@ from reports.accounts import (
 from reports.crash_lines import crash_lines
 from reports.guarantees import faults_phrase, guarantee_table, guarantees
 from reports.incidents import accepted_phrase, incidents
-from reports.services import limit_phrases, service_name, services_phrase
+from reports.services import limit_phrases, service_label, service_name, services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.wording import counted, options_phrase, version_phrase, versions_phrase, zeros_phrase
 
@@ -203,7 +203,8 @@ def _allowed_lines(summary: Summary) -> list[str]:
             when += ", or after the kill of one process"
         lines.append(f"  allowed:   {counted(exits, 'exit')} {when}")
     for message, count in sorted(summary.facts.get(EXCUSED_MESSAGES, {}).items()):
-        lines += _wrapped(f"    {count:,} of ", message)
+        service, colon, words = message.partition(": ")
+        lines += _wrapped(f"    {count:,} of ", f"{service_label(summary, service)}{colon}{words}")
     return lines
 
 

@@ -6,11 +6,9 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.node_names import OWN
 from cluster.trace import Fault, Started, Stopped
 from cluster.worlds.activity import DATA_BYTES
-from harness.fault_names import (
-    shown_step,
-)
 from harness.history.paired import NEVER
 from harness.history.promised import is_call
 from reports.element.in_activity import last_deeds, search_activity
@@ -215,10 +213,17 @@ def _stall(until_ns: int, context: Context) -> tuple[list[Step], list[PairedFaul
     faults = [one for one in paired_faults(context.trace) if one.begin.at_ns <= until_ns]
     for began_ns, ended_ns, episode in episodes(context.history):
         if episode.get("is_overdue") and ended_ns <= until_ns:
-            name = episode.get("entry") or "; ".join(map(shown_step, episode.get("steps", ())))
-            step = Step(ended_ns, INJECTOR, STALL, f"work is overdue after the episode: {name}")
+            step = Step(ended_ns, INJECTOR, STALL, f"work is overdue after {_episode(episode)}")
             return [step], [one for one in faults if one.touches(began_ns, ended_ns)][-2:]
     return [], faults[-1:]
+
+
+def _episode(value: Mapping[str, Any]) -> str:
+    """Name an everyday fault. The faults of any other episode have their own lines in the story."""
+    service, _, fault = value.get("entry", "").partition(": ")
+    if not fault:
+        return "an episode of faults"
+    return f"the episode: {'main nodes' if service == OWN else service}: {fault}"
 
 
 def _last_signs(

@@ -30,6 +30,7 @@ from cluster.worlds.system.reply_cutter import ReplyCutter
 from cluster.worlds.system.world import SystemWorld
 from commands.campaign.systems.lint_verdicts import REPLIES_MAX, Lost, MethodLint, problem_of
 from commands.campaign.systems.promise_lint import PromiseLint
+from commands.campaign.systems.services import naming_the_port
 from harness.user_files import mistake_in_file, words_of
 from workloads.promise.definition import Definition
 
@@ -240,7 +241,8 @@ def lint_system(
             await world.up()
             try:
                 own_store = next(iter(stores_of(system)), "")
-                has = methods_at(own_store, await world.client_methods())
+                with naming_the_port(world.system):
+                    has = methods_at(own_store, await world.client_methods())
             except WorldFailed as error:
                 raise ClientFails(str(error)) from error
             own = {name for promise in promises for name in promise.actions}

@@ -21,6 +21,7 @@ from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
 from commands.campaign.systems.plan import SystemPlan, plan_system
+from commands.campaign.systems.services import naming_the_port
 from commands.campaign.systems.stack_notes import RESTART_PORTS, UNCHECKED
 from harness.checkers.run.cut_off import Wait
 from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
@@ -176,7 +177,8 @@ async def _carry_out(
 
 
 async def _client_methods(world: SystemWorld) -> frozenset[str]:
-    methods = await world.client_methods()
+    with naming_the_port(world.system):
+        methods = await world.client_methods()
     if missing := [name for name in world.system.maintenance if name not in methods]:
         raise SystemMistake(f"maintenance: the client has no method {missing[0]}")
     return methods

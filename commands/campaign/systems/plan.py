@@ -28,7 +28,7 @@ from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
 from commands.campaign.run.shared_plan import Planned, make_test
 from commands.campaign.systems.faults import awaits_work, system_faults
 from commands.campaign.systems.joint_scenarios import PROMISE, option_types, with_workloads
-from commands.campaign.systems.services import all_may_exit, excusing_exits
+from commands.campaign.systems.services import all_may_exit, excusing_exits, with_port_advice
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions
 from harness.checkers.checker import Checker
 from harness.checkers.run.availability import CATCH_UP
@@ -301,7 +301,7 @@ def _would_only_wait(signals: RunSignals | None) -> bool:
 def _checkers(scenario: Scenario, system: System, load: _Load) -> tuple[Checker, ...]:
     """Return the checkers of `load`, and those that the system and the kind of run add."""
     return (
-        *excusing_exits(load.workload.checkers, system, scenario.nodes),
+        *excusing_exits(with_port_advice(load.workload.checkers, system), system, scenario.nodes),
         UnusedDisks(has_state=not load.promises.keys().isdisjoint(JOINABLE)),
         *([LateJobs()] if containers_of(system) else []),
         *([SharedData()] if scenario.kind == TRIAL else []),

@@ -39,6 +39,7 @@ from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.observation import Observed, observe
 from commands.campaign.systems.plan import SystemPlan, system_with_options
+from commands.campaign.systems.services import naming_the_port
 from commands.campaign.systems.versions import first_versions
 from harness.errors import HarnessError, SystemFailed
 from harness.history.journal import Journal
@@ -104,7 +105,8 @@ def _observe(task: Task) -> Observed:
 
     async def look_at_client() -> None:
         await world.up()
-        methods.extend(await world.client_methods())
+        with naming_the_port(world.system):
+            methods.extend(await world.client_methods())
 
     if not task.load:
         with world_errors(f"{scenario.system} cannot run here: "):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 import msgspec
@@ -14,6 +15,7 @@ from cluster.systems.dependency import Dependency
 from cluster.systems.services import (
     all_nodes,
     has_client,
+    is_worker,
     kind_of,
     nodes_in,
     services_of,
@@ -21,8 +23,10 @@ from cluster.systems.services import (
     without_a_leader,
 )
 from cluster.systems.system import Service, System
+from cluster.worlds.errors import WorldFailed
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.run.circumstances import WithCircumstances
+from harness.checkers.run.stats import Stats
 from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.checkers.traits import traits_of
 from harness.errors import UserMistake
@@ -184,3 +188,27 @@ def excusing_exits(checkers: Sequence[Checker], system: System, own: int) -> tup
 def _checks_exits(checker: Checker) -> bool:
     inner = checker.checker if isinstance(checker, WithCircumstances) else checker
     return isinstance(inner, UnexpectedExits)
+
+
+def _port_advice(system: System) -> str:
+    """Return what to add if no client gets through. Only a worker does without a port."""
+    kind = type(system)
+    if not is_worker(kind) or not has_client(kind) or containers_of(system):
+        return ""
+    return "; the system has no `port`, so it counts as a worker: set `port` if it is a server"
+
+
+@contextmanager
+def naming_the_port(system: System) -> Iterator[None]:
+    """Add `_port_advice` to the failure of making the first client."""
+    try:
+        yield
+    except WorldFailed as failure:
+        failure.args = (f"{failure}{_port_advice(system)}",)
+        raise
+
+
+def with_port_advice(checkers: Sequence[Checker], system: System) -> list[Checker]:
+    """Return `checkers` with `_port_advice`, for a client that connects only at its first call."""
+    advice = _port_advice(system)
+    return [one.advising(advice) if isinstance(one, Stats) else one for one in checkers]

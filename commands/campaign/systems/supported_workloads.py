@@ -30,6 +30,7 @@ from commands.campaign.run.unfinished import store_unfinished
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.execution import check_system, store_scenario
 from commands.campaign.systems.known_client import known_methods
+from commands.campaign.systems.services import naming_the_port
 from harness.errors import RunFailed, SystemFailed, UserMistake
 from harness.history.joint import JOINABLE
 from harness.run_result import Summary
@@ -145,7 +146,8 @@ def _in_real_time(
         try:
             async with limit:
                 await world.up()
-                methods.update(await world.client_methods())
+                with naming_the_port(world.system):
+                    methods.update(await world.client_methods())
         except TimeoutError:
             if limit.expired():
                 raise OutOfTime from None

@@ -47,6 +47,7 @@ class Stats:
         limit_ns: int | None = None,
         *,
         only_counts: bool = False,
+        advice: str = "",
     ) -> None:
         """Create the checker. None of the operations in `may_fail` needs to succeed.
 
@@ -54,7 +55,11 @@ class Stats:
         not lack time. It `only_counts` where other checkers judge the parts of the history.
         """
         self._may_fail, self.limit_ns = may_fail, limit_ns
-        self._only_counts = only_counts
+        self._only_counts, self._advice = only_counts, advice
+
+    def advising(self, advice: str) -> "Stats":
+        """Return a checker that ends its finding with `advice` if nothing at all has succeeded."""
+        return Stats(self._may_fail, self.limit_ns, only_counts=self._only_counts, advice=advice)
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; fact ``operations``: f -> counts by type, fraction of ok, latency
@@ -92,6 +97,7 @@ class Stats:
                 (f"; the first error: {errors[f]}" for f in never if f in errors), ""
             )
             what = f"never succeeded: {', '.join(never)}{first_error}"
+            what += "" if latencies else self._advice
         is_refused = self.limit_ns is not None and _failing_ns(run, never) >= self.limit_ns
         conclude = obstructed if is_refused else untested
         verdict = conclude(self.name, facts, what)

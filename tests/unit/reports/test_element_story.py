@@ -70,11 +70,19 @@ def test_a_doubled_job_has_its_request_its_lines_its_crash_and_a_short_answer(tm
     assert (card.subject, card.left_out, card.sentences) == ("job 700134", "1 more fault", [])
 
 
-def test_overdue_work_has_its_episode_and_the_last_words_of_the_silent_node(tmp_path):
+@pytest.mark.parametrize(
+    ("begun", "words"),
+    [
+        ({"entry": "db: kill"}, "the episode: db: kill"),
+        ({"entry": "system: kill"}, "the episode: main nodes: kill"),
+        ({"steps": ["kill n3", "await-writes 3"]}, "an episode of faults"),
+    ],
+)
+def test_overdue_work_has_its_episode_and_the_last_words_of_the_silent_node(begun, words, tmp_path):
     """The worker never got the job, so none of its lines names it."""
     run = stored_run(tmp_path, [], crash(20, 30, "n3"))
     write_logs(run, {"n2": [(25, b"consumer thread died\n")]})
-    ends = [(10, {"entry": "db: kill"}), (2000, {"is_overdue": True})]
+    ends = [(10, begun), (2000, {"is_overdue": True})]
     episode = [
         Operation(time_ns=ms * MS, process=NEMESIS, type="info", f="episode", value=value)
         for ms, value in ends
@@ -84,7 +92,7 @@ def test_overdue_work_has_its_episode_and_the_last_words_of_the_silent_node(tmp_
     told = texts(card_of_job(run, found, [], episode))
 
     assert told[:2] == ["process killed", "its log ends with: consumer thread died"]
-    assert "work is overdue after the episode: db: kill" in told
+    assert f"work is overdue after {words}" in told
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, call
 
 import pytest
@@ -15,15 +16,19 @@ from cluster.systems.attributes import check_attributes
 from cluster.systems.described import described
 from cluster.systems.system import Node, Service, System
 from cluster.trace import Stopped
+from cluster.worlds.errors import WorldFailed
 from cluster.worlds.run_signals import RunSignals
 from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.faults import system_faults
-from commands.campaign.systems.services import excusing_exits
+from commands.campaign.systems.services import excusing_exits, naming_the_port, with_port_advice
+from commands.cli.output import _allowed_lines
 from harness.checkers.checker import Run
+from harness.checkers.run.stats import Stats
 from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.errors import UserMistake
 from harness.generator import limit, new_context
-from harness.run_result import RunResult
+from harness.history.operation import Operation
+from harness.run_result import RunResult, Summary
 from harness.scenario import At, FaultEntry, Scenario
 from nemesis.episodes.faults import Faults
 from nemesis.partition import links_of
@@ -187,3 +192,25 @@ def test_a_wrong_class_of_a_service_is_refused(parts: dict, words: str) -> None:
 
     with pytest.raises(ValueError, match=f"service etcd: {words}"):
         check_attributes(kind)
+
+
+@pytest.mark.parametrize("port", [0, 7000])
+def test_clients_that_do_not_get_through_are_told_of_a_missing_port(port: int) -> None:
+    """They may connect when they are made, or at their first call."""
+    system = type("App", (System,), {"port": port, "command": print, "client": print})()
+    history = [Operation(process=0, type=kind, f="add") for kind in ("invoke", "fail")]
+
+    with pytest.raises(WorldFailed) as failure, naming_the_port(system):
+        raise WorldFailed("refused")
+    [stats] = with_port_advice([Stats()], system)
+    [found] = stats.check(SimpleNamespace(history=history)).evidence
+
+    assert ("set `port`" in str(failure.value)) == ("set `port`" in found["what"]) == (not port)
+
+
+def test_allowed_exits_of_the_main_nodes_name_these() -> None:
+    """Results store them under ``system``."""
+    facts = {"messages_of_allowed_exits": {"system: panic: no db": 2}}
+    summary = Summary(system="shop", nodes=["n1", "n2", "db-1"], facts=facts)
+
+    assert _allowed_lines(summary) == ["    2 of shop (n1, n2): panic: no db"]
