@@ -411,7 +411,7 @@ def fault_phrase(fault: Fault) -> str:
 def injection_phrase(operation: Operation) -> str:
     """Return an operation of the nemesis, with those parts of its value that say something."""
     value = shown_value(operation.value)
-    if isinstance(value, Mapping) and "steps" in value:  # an episode
+    if isinstance(value, Mapping) and operation.f == "episode" and "steps" in value:
         seen = "; ".join(value.get("seen", ()))
         value = " → ".join(value["steps"]) + (f" ({seen})" if seen else "")
     elif isinstance(value, Mapping):

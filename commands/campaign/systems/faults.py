@@ -254,24 +254,7 @@ def check_faults(
     named = [name for name in expand_groups(scenario.nemesis, possible) if name != NO_NEMESIS]
     for name in named:
         if name not in possible:
-            lacking = sorted(NEMESES[name](about).needs - able)
-            reason = (
-                f"it needs {listed_needs(lacking)}"
-                if lacking
-                else "it is for the reference cluster"
-            )
-            if scenario.nodes == 1 and {"cut", "link-faults"} & set(lacking):
-                reason = "it needs two nodes or more"
-            if {"clock-rate", "moments"} & set(lacking):
-                reason = "it needs a simulation (--world sim)"
-            if "file-faults" in lacking:
-                reason = f"it needs another world than {scenario.world}"
-            if "minority" in lacking:
-                reason = "it needs three nodes or more"
-            if "realtime" in lacking:
-                reason = "it needs an x86-64 processor"
-            if VERSIONS in lacking:
-                reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
+            reason = _why_not(sorted(NEMESES[name](about).needs - able), scenario)
             raise UnsupportedByWorld(
                 f"nemesis {fault_name(name)}: {reason}; {scenario.system} with {scenario.nodes} "
                 f"{'node' if scenario.nodes == 1 else 'nodes'} can have: {listed_faults(possible)}"
@@ -283,3 +266,21 @@ def check_faults(
                 f"they can of: {listed_faults(_VERBS)}"
             )
     return named
+
+
+def _why_not(lacking: list[str], scenario: Scenario) -> str:
+    """Return why a nemesis cannot run, for which these abilities are `lacking`."""
+    reason = f"it needs {listed_needs(lacking)}" if lacking else "it is for the reference cluster"
+    if scenario.nodes == 1 and {"cut", "link-faults"} & set(lacking):
+        reason = "it needs two nodes or more"
+    if {"clock-rate", "moments"} & set(lacking):
+        reason = "it needs a simulation (--world sim)"
+    if "file-faults" in lacking:
+        reason = f"it needs another world than {scenario.world}"
+    if "minority" in lacking:
+        reason = "it needs three nodes or more"
+    if "realtime" in lacking:
+        reason = "it needs an x86-64 processor"
+    if VERSIONS in lacking:
+        reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
+    return reason

@@ -45,8 +45,13 @@ class NamedFaults:
             if served
             else "it waits for an operation that succeeds, and none did: see the logs of the nodes"
         )
+        shown = {name: shown_word(name, "nemesis") for name in counts}
         evidence = [
-            finding(self.name, "stimulus", f"{_asked_for(name)} and never struck; {why}")
+            finding(
+                self.name,
+                "stimulus",
+                f"the nemesis {shown[name]!r} was asked for and never struck; {why}",
+            )
             for name, count in counts.items()
             if not count
         ]
@@ -55,15 +60,11 @@ class NamedFaults:
             if missed := sum(idle[action] for action in KINDS_OF_FAULT.get(name, ())):
                 counts[name] = max(0, counts[name] - missed)
                 if not counts[name] and (why := _why_in_vain(name, run)):
-                    what = f"{_asked_for(name)} and had no effect: {why}"
+                    what = f"the nemesis {shown[name]!r} was asked for and had no effect: {why}"
                     evidence.append(finding(self.name, "stimulus", what))
         return Verdict(
             valid="unknown" if evidence else True, facts={"named_faults": counts}, evidence=evidence
         )
-
-
-def _asked_for(name: str) -> str:
-    return f"the nemesis {shown_word(name, 'nemesis')!r} was asked for"
 
 
 def _why_in_vain(name: str, run: Run) -> str:
