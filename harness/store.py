@@ -84,9 +84,10 @@ class RunFolder:
         return folder
 
     def begin(self) -> None:
-        """Note that the nodes are up and the load begins."""
-        self.began = True
-        self._on_begin()
+        """Note that the nodes are up and the load begins. A second call does nothing."""
+        if not self.began:
+            self.began = True
+            self._on_begin()
 
     def settle_disks(self, *, keep: bool) -> None:
         """Remove the disks of the nodes, or `keep` them with holes for the space that they only

@@ -1,7 +1,7 @@
 """The services of a run in words."""
 
 from cluster.node_names import OWN, by_service
-from harness.run_result import RunResult
+from harness.run_result import DISTURBED, RunResult
 from reports.wording import version_phrase
 
 
@@ -28,10 +28,18 @@ def services_phrase(results: RunResult) -> str:
 
 
 def limit_phrases(results: RunResult) -> list[str]:
-    """Return what a run has not checked or not honoured of a compose file, and its slowdown."""
+    """Return what a run has not checked or not honoured, and how the machine has affected it."""
     idle = [
         f"no request went to {store}: its client does not support this workload"
         for store in results.idle_stores
     ]
-    slowed = f"this machine is slow, so each second of the run took {results.slowdown} real seconds"
-    return [*idle, *results.not_honoured, *([slowed] if results.slowdown > 1 else [])]
+    phrases = [*idle, *results.not_honoured]
+    if results.slowdown > 1:
+        phrases.append(
+            f"this machine is slow, so each second of the run took {results.slowdown} real seconds"
+        )
+    if count := results.facts.get(DISTURBED):
+        phrases.append(
+            f"runs repeated, since observing their opened files may have made them fail: {count}"
+        )
+    return phrases

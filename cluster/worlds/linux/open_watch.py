@@ -2,7 +2,10 @@
 
 Root marks the program's own mounts for fanotify, which the program cannot notice. Linux refuses
 that to other users. For them a seccomp filter holds each call that opens for reading until its path
-is noted. `cluster.worlds.hosts.namespaces.first` loads this file without packages.
+is noted. A signal can end such a call with EINTR before we have received it. Linux numbers the held
+calls, so a gap in the numbers shows that this may have happened.
+
+`cluster.worlds.hosts.namespaces.first` loads this file without packages.
 """
 
 from __future__ import annotations
@@ -16,8 +19,9 @@ import struct
 PATHS_MAX = 50_000
 INCOMPLETE = b"incomplete"
 """Stands among the paths if some were missed. A zero byte follows each."""
-HELD = b"held"
-"""Stands among them if the filter was used."""
+INTERRUPTED = b"interrupted"
+"""Stands among them if a signal has interrupted a held call."""
+_MARK, _MARK_EVERY_S = b"/proc/reprise-mark", 0.05
 
 _FANOTIFY, _SECCOMP = b"f", b"s"
 _AT_FDCWD, _PATH_BYTES = -100, 4096
@@ -51,6 +55,9 @@ class OpenWatch:
         self._ignored = (*_OF_THE_KERNEL, os.fsencode(data) + b"/")
         self._seen: set[bytes] = set()
         self._parent, self._child = _socket.socketpair()
+        self._next_call: int | None = None
+        self.mark_every_s: float | None = None
+        """How often the child must call `mark`; None if no calls are held."""
 
     def begin(self) -> None:
         """Have this process and its children watched. It must have mounts of its own."""
@@ -65,8 +72,15 @@ class OpenWatch:
             rights = (_socket.SOL_SOCKET, _socket.SCM_RIGHTS, struct.pack("ii", source, mounts))
             self._child.sendmsg([kind], [rights])
             os.close(source)
+            self.mark_every_s = _MARK_EVERY_S if kind == _SECCOMP else None
         os.close(mounts)
         self._child.close()
+        self.mark()
+
+    def mark(self) -> None:
+        """Make a held call, which shows a gap before it even if the program opens nothing more."""
+        if self.mark_every_s:
+            _libc.open(_MARK, os.O_RDONLY)
 
     def serve(self, end: int) -> None:
         """Note paths until the descriptor `end` is readable."""
@@ -76,7 +90,6 @@ class OpenWatch:
             return
         source, _ = struct.unpack("ii", rights[0][2])
         if kind == _SECCOMP:
-            self._note(HELD)
             # This is quicker, since Linux 6.6.
             _libc.ioctl(source, ctypes.c_ulong(_SET_FLAGS), ctypes.c_ulong(_SYNC_WAKE_UP))
         handle = self._read_events if kind == _FANOTIFY else self._answer_call
@@ -108,11 +121,15 @@ class OpenWatch:
         if _libc.ioctl(listener, ctypes.c_ulong(_RECEIVE), call) < 0:
             return  # its thread got a signal
         identity, thread, number, first, second = _CALL.unpack(call.raw)
+        if self._next_call not in (None, identity):
+            self._note(INTERRUPTED)
+        self._next_call = identity + 1
         is_openat = number == _MACHINES[os.uname().machine][2]
         folder, address = (ctypes.c_int(first).value, second) if is_openat else (_AT_FDCWD, first)
         try:
-            self._note(os.readlink(b"/proc/%d/exe" % thread))
-            self._note(_path_in(thread, folder, address))
+            if (path := _path_in(thread, folder, address)) != _MARK:
+                self._note(path)
+                self._note(os.readlink(b"/proc/%d/exe" % thread))
         except PermissionError:
             self._note(INCOMPLETE)
         except (OSError, OverflowError):  # the thread was killed, or the call is going to fail

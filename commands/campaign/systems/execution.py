@@ -6,7 +6,6 @@ import os
 import re
 import shutil
 import time
-from contextlib import closing
 from difflib import get_close_matches
 from functools import partial
 from pathlib import Path
@@ -66,6 +65,7 @@ from commands.campaign.systems.plan import (
 )
 from commands.campaign.systems.services import check_services
 from commands.campaign.systems.stack_notes import how_to_separate, limits_of
+from commands.campaign.systems.undisturbed import run_undisturbed
 from commands.campaign.systems.versions import first_versions, running_versions
 from harness.checkers.run.cut_off import longest_wait
 from harness.errors import UserMistake
@@ -194,33 +194,51 @@ def execute_system(
 
     `beside` begins with the load, and the nodes run until it has ended.
     """
-    system = system_with_options(load_system_of(scenario), scenario)
+    system = _system_of(scenario)
     scenario = store_scenario(scenario, folder)
-    plans: list[SystemPlan] = []
     runs_here = scenario.world == "local" and not deployment_in(system)
     has_project = is_file(scenario.system) or bool(project_of(scenario, Used(), folder.path))
-    opened, began_ns = OpenedFiles(can_watch=runs_here and has_project), time.time_ns()
-    world = partial(_world, scenario, system, folder.path, reach, opened.file)
+    # The run may have to be repeated, and `beside` can run only once.
+    opened = OpenedFiles(can_watch=runs_here and has_project and beside is None)
+    began_ns = time.time_ns()
+    run = partial(_run_and_judge, scenario, folder, reach=reach, beside=beside)
+    finished = run_undisturbed(
+        partial(run, system), lambda: run(_system_of(scenario), ""), opened, folder
+    )
+    if runs_here:
+        # An installed program is no file of the project, and can change under the same version.
+        programs = [shutil.which(command[0]) for command in finished.used.commands if command]
+        finished.results["environment"] |= program_hashes(filter(None, programs))
+    used = msgspec.structs.replace(
+        finished.used, watched=opened.paths, is_observed=opened.is_complete, began_ns=began_ns
+    )
+    return msgspec.structs.replace(finished, used=used, replayable=finished.results.valid is False)
+
+
+def _system_of(scenario: Scenario) -> System:
+    return system_with_options(load_system_of(scenario), scenario)
+
+
+def _run_and_judge(
+    scenario: Scenario,
+    folder: RunFolder,
+    system: System,
+    opened: str,
+    *,
+    reach: SshAccess | None,
+    beside: Beside | None,
+) -> Finished:
+    plans: list[SystemPlan] = []
+    world = partial(_world, scenario, system, folder.path, reach, opened)
     tape = Tape(scenario.seed)
     with (
-        closing(opened),
         offering_another_world(scenario, try_system),
         LogWatch(folder.path, all_nodes(system, scenario.nodes)) as logs,
     ):
         observed = observe(scenario, world, folder, tape, planned=plans.append, beside=beside)
     logs.store(observed.began_ns)
     plans = plans or [plan_system(scenario, tape, system, all_methods(scenario.workload))]
-    finished = judge_system(plans[0], system, observed)
-    if doubt := opened.doubt_about(str(finished.results.evidence)):
-        finished.results["not_honoured"] = [*finished.results.not_honoured, doubt]
-    if runs_here:
-        # An installed program is no file of the project, and can change under the same version.
-        programs = [shutil.which(command[0]) for command in observed.commands if command]
-        finished.results["environment"] |= program_hashes(filter(None, programs))
-    used = msgspec.structs.replace(
-        finished.used, watched=opened.paths, is_observed=opened.is_complete, began_ns=began_ns
-    )
-    return msgspec.structs.replace(finished, used=used, replayable=finished.results.valid is False)
+    return judge_system(plans[0], system, observed)
 
 
 def judge_system(

@@ -185,7 +185,9 @@ def _run_first(order: Order, watch: open_watch.OpenWatch | None) -> NoReturn:
         if program == 0:
             _become(order, groups)
         while True:
-            ready, _, _ = select.select([0, awake], [], [])
+            ready, _, _ = select.select([0, awake], [], [], watch.mark_every_s if watch else None)
+            if watch is not None:
+                watch.mark()
             if awake in ready:
                 os.read(awake, 4096)
                 code = _reap(program)

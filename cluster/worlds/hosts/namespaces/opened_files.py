@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import os
-import re
 from pathlib import Path
 from typing import Final
 
 from cluster.worlds.linux.linux_calls import memfd_create
-from cluster.worlds.linux.open_watch import HELD, INCOMPLETE
+from cluster.worlds.linux.open_watch import INCOMPLETE, INTERRUPTED
 from cluster.worlds.system.programs import report_usage
 
 SWITCH: Final = "REPRISE_NO_WATCH"
@@ -21,7 +20,8 @@ class OpenedFiles:
         self.file = ""
         self.paths: list[str] = []
         self.is_complete = False
-        self._has_held_calls = False
+        self.has_disturbed = False
+        """Whether a call of a program may have failed because it was watched."""
         if can_watch and not os.environ.get(SWITCH):
             self._memory = memfd_create("opened")  # a run that is killed leaves no file
             self.file = f"{Path('/proc/self').resolve()}/fd/{self._memory}"
@@ -34,14 +34,5 @@ class OpenedFiles:
             noted = set(memory.read().split(b"\0"))
         self.paths = sorted(os.fsdecode(path) for path in noted if path.startswith(b"/"))
         self.is_complete = bool(self.paths) and INCOMPLETE not in noted
-        self._has_held_calls = HELD in noted
+        self.has_disturbed = INTERRUPTED in noted
         report_usage((), self.paths)
-
-    def doubt_about(self, findings: str) -> str:
-        """Return a warning if the watch itself may have caused an error in these `findings`."""
-        if not (self._has_held_calls and re.search("EINTR|[Ii]nterrupted system call", findings)):
-            return ""
-        return (
-            "Reprise may have caused the interrupted call by observing opened files without root; "
-            f"repeat the run with {SWITCH}=1"
-        )
