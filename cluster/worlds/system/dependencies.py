@@ -14,6 +14,7 @@ from cluster.systems.services import has_client
 from cluster.systems.system import System
 from cluster.worlds.errors import WorldFailed, how_to_wait_longer
 from cluster.worlds.linux.entering import has_many_users
+from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.log_excerpt import quoted_log
 from cluster.worlds.platforms import CONTROL_INSTEAD
 from cluster.worlds.system import readiness
@@ -25,8 +26,6 @@ FIRST_START_S = 120.0
 _QUIET_NS, _BUSY_MAX_NS = 1_000_000_000, 20_000_000_000
 """A container that cannot be asked is ready once it writes nothing, or at the second time."""
 _STARTS_MAX = 20
-_LOGIN_S = 10.0
-"""How long a node may refuse the login: its entrypoint may still be creating users."""
 _ONE_USER = (
     "Without root a container has only one user, so its entrypoint cannot change to another: "
     f"give the service `user:`, or run this as root, or with {CONTROL_INSTEAD}. "
@@ -119,7 +118,7 @@ class FirstStart:
         """Raise WorldFailed if that lasts, and no job is left that could create the user."""
         jobs = [self._slots[job] for job, one in self._containers.items() if one.is_job]
         now_s = time.monotonic()
-        lasts = now_s > self._refusing_s.setdefault(name, now_s) + _LOGIN_S
+        lasts = now_s > self._refusing_s.setdefault(name, now_s) + readiness.LOGIN_S * slowness()
         if lasts and all(job.is_done for job in jobs):
             raise WorldFailed(
                 f"{name} refuses the login ({reason}); give user and password in its x-reprise"

@@ -8,8 +8,9 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from cluster.long_waits import named_wait
+from cluster.systems.refused_logins import LOGIN_REFUSED
 from cluster.systems.services import has_client, is_worker
-from cluster.systems.system import System
+from cluster.systems.system import Service, System
 from cluster.trace import Event, Fault
 from cluster.worlds.errors import SystemMistake, WorldFailed, how_to_wait_longer
 from cluster.worlds.linux.left_running import LEFT_RUNNING
@@ -31,6 +32,25 @@ READY_TIMEOUT_S = 3.0
 """How long one ready check may take, unless an operation may take longer."""
 _HEALTH_INTERVAL_MAX_S = 0.5
 _TCP_WAIT_MAX_NS = 120_000_000_000
+LOGIN_S = 10.0
+"""How long a node may refuse the login: its command may still be creating users."""
+
+
+class LoginWatch:
+    """Ends the first start of a system in TOML if a server keeps refusing its protocol's login."""
+
+    def __init__(self) -> None:
+        self._since_s: dict[str, float] = {}
+
+    def note(self, node: str, service: Service, reason: str, now_s: float) -> None:
+        """Note the `reason` for which `node` is not ready. Raises WorldFailed."""
+        if not (getattr(service, "stated_protocol", None) and LOGIN_REFUSED.search(reason)):
+            return
+        if now_s > self._since_s.setdefault(node, now_s) + LOGIN_S * slowness():
+            raise WorldFailed(
+                f"{node} refuses the login ({reason}); "
+                "give user and password in its `login`, or create the user in `after_start`"
+            )
 
 
 def start_timeout_s(system: System, default_s: float = System.ready_timeout_s) -> float:
@@ -154,7 +174,7 @@ async def after_start(system: System, slot: NodeSlot) -> None:
 
 async def await_first_start(system: System, slots: Sequence[NodeSlot]) -> None:
     """Wait until all of `slots` are ready. Raises WorldFailed with the log of one that is not."""
-    began_s = time.monotonic()
+    began_s, logins = time.monotonic(), LoginWatch()
     missing = {slot.node.name: "" for slot in slots}
     with named_wait(lambda: f"the first start of {', '.join(missing)}"):
         while missing := await not_ready(system, slots):
@@ -169,7 +189,11 @@ async def await_first_start(system: System, slots: Sequence[NodeSlot]) -> None:
                         "before it was ready. " + quoted_log(slot.host.log)
                     )
             timeout_s = start_timeout_s(system)  # the start itself may overload the machine
-            if time.monotonic() > began_s + timeout_s:
+            now_s = time.monotonic()
+            if not any(slot.starting for slot in slots):  # `after_start` may create the user
+                for slot in waiting:
+                    logins.note(slot.node.name, slot.service, missing[slot.node.name], now_s)
+            if now_s > began_s + timeout_s:
                 name = waiting[0].node.name
                 raise WorldFailed(
                     f"{name} was not ready after {timeout_s:g} s ({missing[name]}); "

@@ -29,7 +29,7 @@ from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
 from cluster.worlds.system.programs import command_of, find_program
-from cluster.worlds.system.readiness import start_timeout_s
+from cluster.worlds.system.readiness import LoginWatch, start_timeout_s
 from commands.campaign.explore.symptom import Symptom, shortened
 from harness.errors import UserMistake
 
@@ -208,7 +208,7 @@ class SingleNode:
         self._start(tracebacks)
         began_s = time.monotonic()
         limit_s = start_timeout_s(self._system) * (TRACED if tracebacks else 1)
-        if problem := await self._until_ready(limit_s):
+        if problem := await self._until_ready(limit_s, None if tracebacks else LoginWatch()):
             name = self._system.name or type(self._system).__name__
             if time.monotonic() > began_s + limit_s:
                 problem += f"; {how_to_wait_longer(start_timeout_s(self._system))}"
@@ -216,7 +216,7 @@ class SingleNode:
             raise start_failure(name, self._system.nodes, problem, log_excerpt(self._host.log))
         return time.monotonic() - began_s
 
-    async def _until_ready(self, limit_s: float) -> str:
+    async def _until_ready(self, limit_s: float, logins: LoginWatch | None = None) -> str:
         """Wait until the node serves, ends, or `limit_s` are over; return why it does not serve."""
         deadline, is_started = time.monotonic() + limit_s, False
         while True:
@@ -227,6 +227,8 @@ class SingleNode:
                 is_started = not problem
             if is_started and not (problem := await self._attempt(self._system.ready, self._node)):
                 return ""
+            if is_started and logins:
+                logins.note(self._node.name, self._system, problem, time.monotonic())
             if time.monotonic() > deadline:
                 return problem
             await asyncio.sleep(READY_INTERVAL_S)
