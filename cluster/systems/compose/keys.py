@@ -33,9 +33,11 @@ _REACHES_THE_HOST = (
 _NAMESPACES = ("network_mode", "pid", "ipc", "uts", "userns_mode", "cgroup")
 _OWN_NAMESPACE = ("", "bridge", "default", "private", "shareable")
 _ADDRESSES = ("ipv4_address", "ipv6_address")
+HOST_GATEWAY = "host-gateway"
+"""Docker's word for the address of its machine. Builds get it, and nodes do not."""
 _REASONS = {
     "ports": "no port is published",
-    "host-gateway": "programs of this machine are no part of a run; add them as services",
+    HOST_GATEWAY: "programs of this machine are no part of a run; add them as services",
     "networks": "all nodes share one network",
 }
 
@@ -140,7 +142,7 @@ def _passed_over(service: Keys) -> Iterator[str]:
         elif key in ("configs", "secrets"):
             yield from (f"{key}.{one}" for keys in value for one in {*keys} - {"source", "target"})
         elif key == "extra_hosts":
-            yield from (one for one in extra_hosts_of(service).values() if one == "host-gateway")
+            yield from (one for one in extra_hosts_of(service).values() if one == HOST_GATEWAY)
         elif key == "tmpfs":
             yield from ("the options of tmpfs" for one in value if ":" in one)
         elif key == "volumes":

@@ -20,6 +20,7 @@ from zlib import crc32
 
 from cluster.node_names import OWN, service_of
 from cluster.systems.compose import deployment
+from cluster.systems.compose.keys import HOST_GATEWAY
 from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.worlds.disks.mounted.power_disk import NameRule, require_fuse
 from cluster.worlds.errors import WorldFailed
@@ -257,7 +258,12 @@ class ContainerHosts:
         return {
             "hostname": own.names[0],
             "aliases": (*own.names, *own.generated_names),  # for Docker's resolver
-            "extra_hosts": [f"{name}:{address}" for address, *names in lines for name in names],
+            "extra_hosts": [
+                f"{name}:{address}"
+                for address, *names in lines
+                if address != HOST_GATEWAY
+                for name in names
+            ],
         }
 
     def _readable(self, paths: EnginePaths) -> list[Mount]:
