@@ -1,7 +1,8 @@
 """What users type to run the command line: for commands in output, errors and stored runs.
 
 Stored commands begin with `REPRISE`, however the program was called, so that equal runs have equal
-results. What is printed begins with `CALLED`, and works in the folder where the user is.
+results; see `stored_command` for the exception. What is printed begins with `CALLED`, and works in
+the folder where the user is.
 """
 
 import os
@@ -20,6 +21,12 @@ REPRISE = "./reprise" if _SCRIPT.is_file() else "reprise"
 CONTROL_COMMAND = "REPRISE_CONTROL"
 """The variable that has, in the control container, the words that start it from outside."""
 IN_CONTROL_CONTAINER = CONTROL_COMMAND in os.environ
+CONTROL_MANUAL = "REPRISE_CONTROL_MANUAL"
+"""The variable that has, in the control container, the folder in which ``docs`` is outside."""
+MANUAL_OUTSIDE = os.environ.get(CONTROL_MANUAL)
+
+_WORD = r"""(?:[^\s'"]|'[^']*'|"'")+"""
+_PROGRAM = re.compile(rf"^(?:{_WORD} control(?: --\w+ {_WORD})*|(?:\./)?reprise)(?= )")
 
 
 def _for_importers() -> str:
@@ -40,6 +47,11 @@ def _called() -> str:
 CALLED = os.environ.get(CONTROL_COMMAND) or _called()
 
 
+def stored_command(*arguments: str) -> str:
+    """Return the command to store. What ran in the control container needs it again."""
+    return f"{CALLED if IN_CONTROL_CONTAINER else REPRISE} {shlex.join(arguments)}"
+
+
 def as_called(command: str) -> str:
     """Return a stored command as it works in this terminal."""
-    return re.sub(r"^(\./)?reprise(?= )(?! control )", lambda _: CALLED, command)
+    return _PROGRAM.sub(lambda _: CALLED, command)

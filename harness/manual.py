@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 from typing import Final
 
-from cluster.command_name import REPRISE
+from cluster.command_name import MANUAL_OUTSIDE, REPRISE
 
 IN_CHECKOUT: Final = REPRISE == "./reprise"
 HOME: Final = Path(__file__).parents[1 if IN_CHECKOUT else 2]
@@ -18,7 +18,7 @@ def with_installed_pages(text: str) -> str:
     """Return `text` with the whole path of each page that it names, if Reprise is installed."""
 
     def whole(page: re.Match[str]) -> str:
-        file = HOME / page[2]
-        return f"{page[1]}{file}" if file.is_file() else page[0]
+        shown = Path(MANUAL_OUTSIDE or HOME, page[2])
+        return f"{page[1]}{shown}" if (HOME / page[2]).is_file() else page[0]
 
     return text if IN_CHECKOUT else _PAGE.sub(whole, text)

@@ -122,6 +122,20 @@ def test_the_main_job_in_containers_is_valid(project: Project) -> None:
     results = json.loads(output.splitlines()[0])
     assert (results["world"], results["valid"]) == ("docker", True)
     assert results["facts"]["acked_synced_by_ledger"] > 0, "no disk was mounted"
+    assert results["command"].startswith(f"{CONTROL} ")
+
+
+def test_the_manual_is_named_where_the_user_has_it(project: Project) -> None:
+    """Not where the image has it."""
+    assert str(ROOT / "docs/systems.md") in project.run(f"{CONTROL} run --help")
+
+
+def test_a_closed_pipe_is_no_failure_of_docker(project: Project) -> None:
+    """The exit code is the same as without the container, which ends by itself."""
+    pipeline = shlex.quote(f"{CONTROL} run --help | true")
+
+    assert "cannot start" not in project.run(f"bash -o pipefail -c {pipeline}", 255)
+    wait_until(lambda: not control_container())
 
 
 @pytest.mark.parametrize("world", ["docker", "local"])
@@ -153,6 +167,8 @@ def test_a_search_of_a_python_program_prints_commands_that_work(project: Project
 
     assert "not fsynced" in output
     printed = re.findall(rf"{re.escape(control)} replay .+", output)
+    stored = [json.loads(one.read_text()) for one in project.folder.glob("store/**/results.json")]
+    assert any(one.get("command", "").startswith(f"{control} replay ") for one in stored)
     again = project.run(printed[0])
     assert ("byte for byte" if world == "sim" else "INVALID") in again
 
@@ -230,3 +246,4 @@ def test_a_wheel_without_extras_is_enough(project: Project) -> None:
 
     assert "not fsynced" in output
     assert f"{control} replay" in output
+    assert f"{control} shrink" in output

@@ -130,7 +130,7 @@ def print_summary(
         lines += _crash_of_story(card, summary)
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
-    if summary.valid is False and shlex.split(summary.command)[1:2] == ["replay"]:
+    if summary.valid is False and as_called(summary.command).startswith(f"{CALLED} replay "):
         lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
     lines += _how_to_accept(summary)
     lines += _accepted_lines(summary) if verbose else _accepted_in_short([summary])

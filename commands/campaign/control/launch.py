@@ -5,8 +5,10 @@ from __future__ import annotations
 import json
 import os
 import platform
+import select
 import shutil
 import signal
+import stat
 import subprocess
 from collections.abc import Sequence
 from contextlib import suppress
@@ -15,7 +17,7 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.command_name import CONTROL_COMMAND
+from cluster.command_name import CONTROL_COMMAND, CONTROL_MANUAL
 from cluster.systems.compose.engine import output_of
 from cluster.worlds.control_container import FOLDERS, VOLUME
 from cluster.worlds.errors import WorldMissing
@@ -32,6 +34,7 @@ from commands.campaign.control.request import (
     shared_folders,
 )
 from harness.errors import RunFailed, UserMistake
+from harness.manual import HOME
 
 _SUPERVISOR: Final = ("-P", "-m", "commands.campaign.control.supervisor")
 _OF_DOCKER: Final = (1, 125, 126, 127)
@@ -83,6 +86,7 @@ def run_in_container(
     _remove_unstarted()
     own = {
         CONTROL_COMMAND: called,
+        CONTROL_MANUAL: str(HOME),
         FOLDERS: json.dumps(folders),
         VOLUME: volume_path,
         "REPRISE_BASE_IMAGE": base,
@@ -165,8 +169,17 @@ def _attend(command: Sequence[str], request: Request) -> int:
         finally:
             for number, handler in before.items():
                 signal.signal(number, handler)
-    if code == -signal.SIGPIPE:  # as after `| head`
+    if code == -signal.SIGPIPE or (code == 1 and _has_lost_reader()):
         raise BrokenPipeError
     if code < 0:
         raise RunFailed("Docker's client was killed; the control container cleans up and ends")
     return code
+
+
+def _has_lost_reader() -> bool:
+    """Return whether our output goes to a closed pipe, as after ``| head``."""
+    with suppress(OSError):
+        pipes = [one for one in (1, 2) if stat.S_ISFIFO(os.fstat(one).st_mode)]
+        # Only then is the writing end "readable". Python on macOS may lack `poll`.
+        return bool(select.select(pipes, [], [], 0)[0])
+    return False

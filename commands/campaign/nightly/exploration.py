@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 import shutil
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import msgspec
 
-from cluster.command_name import REPRISE
+from cluster.command_name import stored_command
 from commands.campaign.explore.program.exploration import Request
 from commands.campaign.explore.program.request import request_for
 from commands.campaign.explore.program.storing import explore_and_store
@@ -77,9 +76,7 @@ def explore_entry(
         wall_s=exploration.wall_s,
         words="; ".join([words, *(f"no longer occurs: {entry}" for entry in exploration.stale)]),
         report=exploration.report,
-        command=shlex.join([REPRISE, "replay", failing[0].image])
-        if failing
-        else exploration.command,
+        command=stored_command("replay", failing[0].image) if failing else exploration.command,
         interrupted=exploration.interrupted,
         cause="; ".join(sorted({cause.entry for cause in failing})),
         explored=True,

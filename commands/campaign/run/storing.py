@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from cluster.command_name import REPRISE
+from cluster.command_name import stored_command
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.run.outcome import Finished, store_run
 from harness.run_result import Summary
@@ -29,9 +28,9 @@ def command_of(
     any other runs its scenario file again, on the same hosts. So does a simulated run that
     `is_cut_off`: its seed makes the same run, and goes on.
     """
-    command = [REPRISE, "run", "--scenario", str(folder.scenario)]
+    command = ["run", "--scenario", str(folder.scenario)]
     if (scenario.simulated and not is_cut_off) or replayable:
-        command = [REPRISE, "replay", str(folder.path)]
+        command = ["replay", str(folder.path)]
     if scenario.world == "ssh" and reach is not None:
         options = {
             "--hosts": ",".join(reach.hosts),
@@ -40,7 +39,7 @@ def command_of(
             "--node-port": str(reach.node_port or ""),
         }
         command += [word for option, value in options.items() if value for word in (option, value)]
-    return shlex.join(command)
+    return stored_command(*command)
 
 
 def store_finished(

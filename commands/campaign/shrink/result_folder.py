@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from typing import Any
 
 import msgspec
 
-from cluster.command_name import REPRISE
+from cluster.command_name import stored_command
 from commands.campaign.run.outcome import Finished, store_run
 from commands.campaign.shrink.regression_test import write_test
 from harness.records.explanation import EXPLANATION_FILE
@@ -40,7 +39,7 @@ def _replace_run(finished: Finished, folder: RunFolder) -> None:
     """Store a run, and delete the history and the explanation of an earlier one."""
     folder.history.unlink(missing_ok=True)
     (folder.path / EXPLANATION_FILE).unlink(missing_ok=True)
-    command = f"{REPRISE} replay {shlex.quote(str(folder.path))}"
+    command = stored_command("replay", str(folder.path))
     results = finished.results.replace(command=command, started="")
     store_run(msgspec.structs.replace(finished, results=results), folder)
 

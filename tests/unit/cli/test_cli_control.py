@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import csv
+import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 import time
@@ -20,9 +22,15 @@ from cluster.worlds.platforms import CONTROL_INSTEAD
 from commands.campaign.control.own_files import library_files, program_files
 from commands.campaign.control.ownership import hand_over, writing_for
 from commands.campaign.control.request import Request, passed_variables, run_options, shared_folders
+from commands.campaign.run.storing import command_of
 from commands.campaign.run.world_errors import remedies_for
 from commands.cli import main
+from harness import manual
 from harness.errors import UserMistake
+from harness.run_result import RunResult
+from harness.scenario import Scenario
+from harness.store import RunFolder
+from reports.verdicts import shrink_command
 from tests.unit.cli.test_other_systems import MACOS
 
 USER, GROUP = OWNER = (4711, 4712)
@@ -90,11 +98,10 @@ def test_a_mistake_gets_one_line(monkeypatch, capsys, tmp_path, words, message) 
     assert message in line
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("of_docker", "ours"), [(101, 1), (1, 254), (137, 255)])
-def test_outside_needs_only_a_command_docker(tmp_path: Path, of_docker: int, ours: int) -> None:
-    """It loads nothing of Linux, and takes no failure of Docker for an invalid run."""
-    answers = f"info) echo {{}};; image) echo [{{}}];; run) read request; exit {of_docker};;"
+def outside(tmp_path: Path, of_docker: int, stdout: int = subprocess.PIPE):
+    """Run a command as on a Mac, with a Docker that keeps the request and exits with this code."""
+    run = f'read -r request; printf %s "$request" >request; exit {of_docker}'
+    answers = f"info) echo {{}};; image) echo [{{}}];; run) {run};;"
     (tmp_path / "docker").write_text(f"#!/bin/sh\ncase $1 in {answers} esac")
     (tmp_path / "docker").chmod(0o755)
     script = MACOS.partition("if __name__")[0] + (
@@ -102,16 +109,69 @@ def test_outside_needs_only_a_command_docker(tmp_path: Path, of_docker: int, our
         "from commands.cli import main; sys.exit(main())"
     )
 
-    done = subprocess.run(
+    return subprocess.run(
         [sys.executable, "-c", script, "control", "run"],
         cwd=tmp_path,
         env={"PATH": str(tmp_path), "PYTHONPATH": str(Path(__file__).parents[3])},
-        capture_output=True,
+        stdout=stdout,
+        stderr=subprocess.PIPE,
         check=False,
     )
 
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("of_docker", "ours"), [(101, 1), (1, 254), (137, 255)])
+def test_outside_needs_only_a_command_docker(tmp_path: Path, of_docker: int, ours: int) -> None:
+    """It loads nothing of Linux, and takes no failure of Docker for an invalid run."""
+    done = outside(tmp_path, of_docker)
+
     assert done.returncode == ours, done.stderr
     assert b"traceback" not in done.stderr.lower()
+
+
+@pytest.mark.slow
+def test_a_closed_pipe_is_no_failure_of_docker(tmp_path: Path) -> None:
+    """Its client exits with 1 then, as if it could not start the container."""
+    reading, writing = os.pipe()
+    os.close(reading)
+
+    done = outside(tmp_path, 1, writing)
+    os.close(writing)
+
+    assert (done.returncode, done.stderr) == (255, b"")
+
+
+@pytest.mark.slow
+def test_pages_of_the_manual_are_named_as_outside(monkeypatch, tmp_path: Path) -> None:
+    """The container has them in a folder of its image."""
+    outside(tmp_path, 0)
+    variables = json.loads((tmp_path / "request").read_text())["variables"]
+    page = manual.HOME / "docs/systems.md"
+    (tmp_path / "docs").symlink_to(page.parent)
+    monkeypatch.setattr(manual, "MANUAL_OUTSIDE", variables[command_name.CONTROL_MANUAL])
+    monkeypatch.setattr(manual, "IN_CHECKOUT", False)
+    monkeypatch.setattr(manual, "HOME", tmp_path)
+
+    assert manual.with_installed_pages("see docs/systems.md") == f"see {page}"
+
+
+def test_a_stored_command_starts_the_control_container_again(monkeypatch) -> None:
+    """It has the options of the image. Who reads the run in another way can still shrink it."""
+    called = shlex.join(["/my tools/reprise", "control", "--install", "pip install 'a b'"])
+    monkeypatch.setattr(command_name, "IN_CONTROL_CONTAINER", True)
+    monkeypatch.setattr(command_name, "CALLED", called)
+
+    command = command_of(
+        scenario=Scenario(workload="set"),
+        folder=RunFolder(Path("/run")),
+        reach=None,
+        replayable=True,
+    )
+
+    assert command == f"{called} replay /run"
+    for reader in (called, "reprise"):
+        monkeypatch.setattr(command_name, "CALLED", reader)
+        assert shrink_command(RunResult(valid=False, command=command)) == f"{reader} shrink /run"
 
 
 @pytest.mark.slow

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import platform
 import re
-import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
-from cluster.command_name import CALLED, REPRISE
+from cluster.command_name import CALLED, stored_command
 from cluster.systems.named_libraries import fetch_for_commands
 from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
 from commands.campaign.explore.program.accepted import Accepted
@@ -113,4 +112,4 @@ def _command_for(request: Request) -> str:
     words += ["-o", "names=posix"] if request.disk_rule != "ext4" else []
     words += [] if request.zeros else ["--no-zeros"]
     words += ["--budget", f"{request.budget_s:g}s"] if request.budget_s != BUDGET_S else []
-    return f"{REPRISE} {shlex.join(words)}"
+    return stored_command(*words)
