@@ -203,11 +203,13 @@ def test_a_bisection_stores_no_secret(project):
     project.call(REPRISE, *RUN, "--world=sim")
     run = project.stored("results.json").parent
 
-    project.call(REPRISE, "bisect", run, "--good=HEAD~", "--build", "sh app/build.sh", code=0)
+    build = "sh app/build.sh; echo listed: $LISTED"
+    project.call(REPRISE, "bisect", run, "--good=HEAD~", "--build", build, code=0)
 
     assert project.leaks() == []
     assert "built with settings: ***" in (run / "nodes/n1/node.log").read_text()
     assert "settings: ***" in project.stored("?" * 12 + ".log").read_text()
+    assert f"listed: {LISTED}" in project.stored("?" * 12 + ".log").read_text()
 
 
 @pytest.mark.long("variants")

@@ -11,17 +11,18 @@ import signal
 import sys
 import threading
 from collections.abc import Generator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from cluster.systems.secrets_around import kept_variables
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.bisect.rules import Runs, is_rate_measured, mark_of, similar_cause
 from commands.campaign.project.copies import copy_in
-from commands.campaign.project.systems import fetch_for_repeats
+from commands.campaign.project.systems import fetch_for_repeats, load_system
 from commands.campaign.repeating.exact_repeats import likeliest_to_fail, results_of_reproducer
 from commands.campaign.repeating.interface import Job
 from commands.campaign.run.cutting_off import give_up_at
@@ -79,6 +80,19 @@ def run_commit(request_file: str) -> None:
         sys.stderr.write(f"{error}\n")
         runs.error = str(error).partition("\n")[0]
     file.with_name(ANSWER_FILE).write_bytes(msgspec.json.encode(runs))
+
+
+def list_kept_variables(request_file: str) -> None:
+    """In a process of its own: write the `kept_variables` of the system beside the request."""
+    file = Path(request_file)
+    request = msgspec.json.decode(file.read_bytes(), type=Request)
+    sys.dont_write_bytecode = True  # it is the user's checkout
+    with suppress(HarnessError):  # then all are masked
+        run = open_run(Path(request.run))
+        copy = copy_in(Path(request.root), run, request.project)
+        copy.register(run)
+        kept = kept_variables(load_system(copy.system))
+        file.with_name(ANSWER_FILE).write_bytes(msgspec.json.encode(kept))
 
 
 def _count(runs: Runs, finished: Finished | None, request: Request, failed: RunResult) -> None:

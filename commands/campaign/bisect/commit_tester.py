@@ -8,17 +8,23 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from cluster.masking.mask import Secrets
 from cluster.systems.secrets_around import secrets_around
 from cluster.worlds.masked_folder import masking
 from commands.campaign.bisect.clone import Clone, own_environment
-from commands.campaign.bisect.commit_runs import ANSWER_FILE, Request, run_commit
+from commands.campaign.bisect.commit_runs import (
+    ANSWER_FILE,
+    Request,
+    list_kept_variables,
+    run_commit,
+)
 from commands.campaign.bisect.rules import Runs, TestedCommit, mark_of
 from commands.campaign.bisect.todays_files import TodaysFiles
 from commands.campaign.run.cutting_off import OutOfTime
@@ -39,6 +45,8 @@ class CommitTester(msgspec.Struct, kw_only=True):
     build_folder: Path
     logs: Path
     end_s: float
+    kept: list[str] | None = None
+    """The variables that today's system lists as no secrets, once they are known."""
 
     def test(self, commit: str, clean_needed: int | None) -> TestedCommit:
         """See `commands.campaign.bisect.bisection.TestCommit`. Raises OutOfTime."""
@@ -46,6 +54,8 @@ class CommitTester(msgspec.Struct, kw_only=True):
         log.write_bytes(b"")
         self.clone.check_out(commit)
         self.build_folder.mkdir(parents=True, exist_ok=True)
+        if self.kept is None:
+            self.kept = self._kept_today(log)
         if self.build and self._call(["sh", "-c", f"exec </dev/null\n{self.build}"], log):
             runs = Runs(error="it does not build")
         else:
@@ -72,24 +82,37 @@ class CommitTester(msgspec.Struct, kw_only=True):
                 target.unlink(missing_ok=True)
                 shutil.copy(source, target)
 
+    def _kept_today(self, log: Path) -> list[str]:
+        """A commit's own system may load only after its build, or never."""
+        request = msgspec.structs.replace(self.request, root=str(self.original))
+        answer, _ = self._ask(list_kept_variables, request, log)
+        return msgspec.json.decode(answer or b"[]", type=list[str])
+
     def _runs(self, clean_needed: int | None, log: Path) -> Runs:
-        file = self.clone.folder.with_name("request.json")
         request = msgspec.structs.replace(self.request, clean_needed=clean_needed)
+        answer, exit_code = self._ask(run_commit, request, log)
+        if not answer:
+            return Runs(error=f"its runs ended with exit code {exit_code}")
+        runs = msgspec.json.decode(answer, type=Runs)
+        return msgspec.structs.replace(runs, error=self._secrets().mask().text(runs.error))
+
+    def _ask(self, work: Callable[[str], None], request: Request, log: Path) -> tuple[bytes, int]:
+        """Do `work` in a new process; return its answer, which may be empty, and its exit code."""
+        file = self.clone.folder.with_name("request.json")
         file.write_bytes(msgspec.json.encode(request))
         answer = file.with_name(ANSWER_FILE)
-        answer.unlink(missing_ok=True)
-        code = f"from {run_commit.__module__} import run_commit; run_commit({str(file)!r})"
+        answer.write_bytes(b"")
+        code = f"from {work.__module__} import {work.__name__} as work; work({str(file)!r})"
         exit_code = self._call([sys.executable, "-P", "-c", code], log)
-        if not answer.exists():
-            return Runs(error=f"its runs ended with exit code {exit_code}")
-        runs = msgspec.json.decode(answer.read_bytes(), type=Runs)
-        mask = secrets_around(self.original).mask()
-        return msgspec.structs.replace(runs, error=mask.text(runs.error))
+        return answer.read_bytes(), exit_code
+
+    def _secrets(self) -> Secrets:
+        return secrets_around(self.original, kept=self.kept or ())
 
     def _call(self, command: Sequence[str], log: Path) -> int:
         """Run `command` and return its exit code. Raises OutOfTime."""
         with (
-            masking(log.parent, secrets_around(self.original), [log.name]),
+            masking(log.parent, self._secrets(), [log.name]),
             log.open("ab") as output,
             subprocess.Popen(
                 command,
