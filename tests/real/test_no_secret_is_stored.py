@@ -13,7 +13,9 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 
+import docker_lab
 import pytest
+import ssh_lab
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -82,6 +84,16 @@ class Talker(System):
     def client(self, node):
         return Client(node)
 """
+ELSEWHERE = """
+    def command(self, node):
+        files = [HERE / name for name in ("built", "names", ".env")]
+        return ["python3", HERE / "server.py", node.address, node.data, *files, *VALUES]
+
+    def environment(self, node):
+        names = ["LISTED", *(HERE / "names").read_text().split()]
+        return {name: os.environ[name] for name in names if name in os.environ}
+"""
+"""Containers and hosts get only the files and variables that the system names."""
 PLAN = """
 name = "night"
 build = "sh app/build.sh"
@@ -137,7 +149,8 @@ class Project:
             (folder / name).write_text(text)
 
     def call(self, *words: object, code: int = 1) -> str:
-        needed = {name: os.environ[name] for name in ("PATH", "HOME") if name in os.environ}
+        names = ("PATH", "HOME", "DOCKER_HOST", "REPRISE_NO_PULL", "REPRISE_BASE_IMAGE")
+        needed = {name: os.environ[name] for name in names if name in os.environ}
         variables = {**needed, **self.shell, "LISTED": LISTED}
         done = subprocess.run(
             words, cwd=self.folder, env=variables, capture_output=True, text=True, check=False
@@ -187,6 +200,29 @@ def test_a_simulation_stores_no_secret_and_is_the_same_in_another_shell(project)
     assert first["fingerprint"] == second["fingerprint"]
     assert project.leaks() == []
     assert b"*" * 16 in unpacked(project.stored("activity.msgpack").read_bytes())
+    assert "panic: refused" in project.stored("report.html").read_text()
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize("world", ["docker", "ssh"])
+def test_a_run_in_containers_or_on_hosts_stores_no_secret(tmp_path, world):
+    """Its logs and disks reach the store in other ways."""
+    project = Project(tmp_path, Random(world))
+    (tmp_path / "app/talker.py").write_text(SYSTEM + ELSEWHERE)
+    project.call("sh", "app/build.sh", code=0)
+    if world == "ssh":
+        reach = ssh_lab.lab().reach()
+        where = ["--hosts", reach.hosts[0], "--ssh-key", reach.key]
+        where += ["--known-hosts", reach.known_hosts]
+    else:
+        docker_lab.image()
+        where = []
+
+    project.call(REPRISE, *RUN, "--world", world, *where)
+
+    assert project.leaks() == []
+    assert f'***" {LISTED}' in project.stored("node.log").read_text()
+    assert project.stored("settings").read_text().count(" ***") == len(project.cores) - 1
     assert "panic: refused" in project.stored("report.html").read_text()
 
 
