@@ -26,7 +26,7 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.programs import LocalRunner
 from cluster.worlds.linux.repair_journal import ChangeLog, repair
 from cluster.worlds.network.faults import HostNetwork, NodeInterface
-from cluster.worlds.network.links_rates import has_netem
+from cluster.worlds.network.links_rates import has_netem, render_tree
 from cluster.worlds.network.sender_queues import SenderQueues
 from cluster.worlds.world import LinkFault
 
@@ -223,6 +223,27 @@ def test_bandwidth_is_held_down_for_one_peer(lab: NamespaceLab, network: HostNet
 
     assert 0.6 < seconds_for(lab, "n1", "n2", 400_000) < 2.4
     assert seconds_for(lab, "n1", "n3", 400_000) < 0.4
+
+
+@pytest.mark.parametrize("is_shaped", [False, True], ids=["first fault", "second fault"])
+def test_a_failed_tc_leaves_no_queue_that_blocks_later_faults(
+    lab: NamespaceLab, network: HostNetwork, monkeypatch: pytest.MonkeyPatch, is_shaped: bool
+) -> None:
+    """It has made the root of the tree when it refuses a line."""
+    slow = LinkFault(bandwidth_bps=4_000_000)
+    if is_shaped:
+        network.degrade([("n1", "n3")], slow)
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            "cluster.worlds.network.links_rates.render_tree",
+            lambda *given, **named: render_tree(*given, **named).replace("limit", "nonsense"),
+        )
+        with pytest.raises(WorldFailed, match="tc"):
+            network.degrade([("n1", "n2")], slow)
+
+    assert "htb" not in rules_of(lab)
+    network.degrade([("n1", "n2")], slow)
+    assert "htb" in rules_of(lab)
 
 
 def seconds_for(lab: NamespaceLab, source: str, target: str, count: int) -> float:
