@@ -1,5 +1,7 @@
 """A system in TOML whose server refuses the login does not wait for its whole start timeout."""
 
+import shutil
+
 import pytest
 
 from commands.cli import main
@@ -23,7 +25,9 @@ RUN = "run set --nemesis none --world"
 def test_a_wrong_password_in_toml_is_named(tmp_path, monkeypatch, capsys, require, words):
     """The advice is about the login, and not about a longer wait."""
     require("namespaces", "makes the network of the nodes")
-    require("redis-server", "refuses the login")
+    require("fuse", "mounts their disks")
+    if not shutil.which("redis-server"):
+        pytest.skip("redis-server is missing: it refuses the login")
     monkeypatch.setattr("cluster.worlds.system.readiness.LOGIN_S", 0.1)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "db.toml").write_text(SYSTEM)

@@ -21,6 +21,7 @@ from cluster.systems.refused_logins import LOGIN_REFUSED
 from cluster.systems.services import tells_leader
 from cluster.systems.system import Node, Service
 from cluster.weakness import known_as
+from cluster.worlds.hosts.docker.system_hosts import ContainerHosts
 from commands.campaign.systems.known_client import known_methods
 from commands.campaign.systems.plan import system_with_options
 from commands.campaign.systems.went_through import left_out, went_through
@@ -262,6 +263,17 @@ def test_host_gateway_is_named_as_without_effect():
     """An address is honoured."""
     assert "host-gateway" in deployment("redis", extra_hosts=["host=host-gateway"]).notes[0]
     assert not deployment("redis", extra_hosts=["host=10.0.0.1"]).notes
+
+
+def test_docker_does_not_get_host_gateway():
+    """It would give the name an address, unlike the other worlds."""
+    found = deployment("redis", extra_hosts=["host=host-gateway", "other=10.0.0.1"]).containers
+    hosts = ContainerHosts(["db"], Path(), image="box", containers=found)
+
+    given = hosts._names("db", {"db": "10.0.0.2"})["extra_hosts"]
+
+    assert "other:10.0.0.1" in given
+    assert "host-gateway" not in str(given)
 
 
 def test_an_etcd_that_demands_a_login_is_not_ready_without_one(monkeypatch):
