@@ -1,7 +1,5 @@
 """A system in TOML whose server refuses the login does not wait for its whole start timeout."""
 
-import shutil
-
 import pytest
 
 from commands.cli import main
@@ -13,7 +11,7 @@ SYSTEM = """
 protocol = "redis"
 command = ["redis-server", "--dir", "{data}", "--requirepass", "word"]
 login = { password = "other" }
-ready_timeout_s = 60
+ready_timeout_s = 15
 """
 RUN = "run set --nemesis none --world"
 
@@ -26,8 +24,7 @@ def test_a_wrong_password_in_toml_is_named(tmp_path, monkeypatch, capsys, requir
     """The advice is about the login, and not about a longer wait."""
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")
-    if not shutil.which("redis-server"):
-        pytest.skip("redis-server is missing: it refuses the login")
+    require("redis", "refuses the login")
     monkeypatch.setattr("cluster.worlds.system.readiness.LOGIN_S", 0.1)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "db.toml").write_text(SYSTEM)

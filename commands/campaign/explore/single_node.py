@@ -208,7 +208,7 @@ class SingleNode:
         self._start(tracebacks)
         began_s = time.monotonic()
         limit_s = start_timeout_s(self._system) * (TRACED if tracebacks else 1)
-        if problem := await self._until_ready(limit_s, None if tracebacks else LoginWatch()):
+        if problem := await self._until_ready(limit_s, LoginWatch()):
             name = self._system.name or type(self._system).__name__
             if time.monotonic() > began_s + limit_s:
                 problem += f"; {how_to_wait_longer(start_timeout_s(self._system))}"
