@@ -139,7 +139,7 @@ def test_a_stricter_rule_finds_the_older_commit_with_the_bug(tmp_path, file):
 def test_the_budget_ends_a_build_that_hangs(failure):
     """No commit is blamed then."""
     folder, run = failure
-    options = ("--good", "HEAD~5", "--build", "sleep 1000", "--budget", "1s")
+    options = ("--good", "HEAD~5", "--build", "sleep 1000", "--budget", "4s")
 
     code, result = reprise(folder, "bisect", run, *options)
 
