@@ -43,7 +43,7 @@ from reports.accounts import (
     lack_phrase,
     runs_phrase,
 )
-from reports.crash_lines import crash_lines
+from reports.crash_lines import crash_of_story, first_card
 from reports.guarantees import faults_phrase, guarantee_table, guarantees
 from reports.incidents import accepted_phrase, incidents
 from reports.services import limit_phrases, service_label, service_name, services_phrase
@@ -63,7 +63,7 @@ PAGES_MAX = 40
 """For further runs of a search, `reprise report` writes the page."""
 WIDTH = 100
 _EXCUSED: Final = "  excused:   "
-"""The label of the one line that a terminal shows in grey."""
+"""The label of the only lines that a terminal shows in grey."""
 
 
 def finish(
@@ -127,7 +127,7 @@ def print_summary(
         lines += cause_lines(summary.causes, summary.run)
     lines += _wrapped("  error:     ", summary.error)
     if card:
-        lines += _crash_of_story(card, summary)
+        lines += crash_of_story(open_run(Path(summary.run)), card)
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
     if summary.valid is False and as_called(summary.command).startswith(f"{CALLED} replay "):
@@ -152,21 +152,29 @@ def print_summary(
 
 
 def _print_lines(lines: Iterable[str]) -> None:
+    is_grey = False
     for line in lines:
-        if line.startswith(_EXCUSED):  # the guard of the stream would escape the colour
+        is_grey = line.startswith(_EXCUSED) or (is_grey and line[: len(_EXCUSED)].isspace())
+        if is_grey:  # the guard of the stream would escape the colour
             click.secho(printable(line), file=unguarded(sys.stdout), dim=True)
         else:
             click.echo(with_installed_pages(line))
 
 
 def _accepted_in_short(summaries: Sequence[Summary]) -> list[str]:
-    """Return one line for all accepted causes, and advice for entries that may hide other bugs."""
+    """Count the accepted causes, name the weaknesses of dependencies, and give advice for entries
+    that may hide other bugs.
+    """
     groups = [group for one in summaries for group in one.accepted]
     if not groups:
         return []
     repairs = sum(one.facts.get(REPAIRS, 0) for one in summaries)
-    repaired = f", with {counted(repairs, 'repair')}" if repairs else ""
+    repaired = (
+        f", with {counted(repairs, 'repair')} that production would need too" if repairs else ""
+    )
     lines = [f"{_EXCUSED}{accepted_phrase(groups)}{repaired} (see the report, or --verbose)"]
+    for known in dict.fromkeys(group["known"] for group in groups if not group["entries"]):
+        lines += _wrapped(" " * len(_EXCUSED), known)
     for group in groups:
         if group.get("rough_entry"):
             lines += _entry_lines(group)
@@ -215,7 +223,11 @@ def _how_to_accept(summary: Summary) -> list[str]:
     lines = [line for words in known for line in _wrapped("  known:     ", words)]
     entries = [entry for group in groups for entry in group["entries"]]
     if entries:
-        lines.append("  accept:    give --accept FILE --accept-all, or write into that file:")
+        lines += _wrapped(
+            "  accept:    ",
+            "to tolerate this bug and search on for others, give --accept FILE --accept-all, "
+            "or write into that file:",
+        )
         lines += [f"    {entry}" for entry in entries[:CAUSES_SHOWN]]
     if more := len(entries[CAUSES_SHOWN:]):
         lines.append(f"    # and {more:,} more")
@@ -376,22 +388,10 @@ def _first_card(summary: Summary) -> Card | None:
     """Return the card of the first finding, if a system has failed and its run is stored."""
     if summary.valid is not False or not summary.system or not summary.run:
         return None
-    from reports.findings import cards
-    from reports.loading import read_run
-
     try:
-        data = read_run(open_run(Path(summary.run)))
+        return first_card(open_run(Path(summary.run)), summary)
     except NotARunFolder:
         return None
-    firsts = [kind.first for kind in shown_kinds(summary) if _matters(kind.first, summary)]
-    return next(iter(cards(firsts[:1], data.context)), None)
-
-
-def _crash_of_story(card: Card, summary: Summary) -> list[str]:
-    """Return the place of one crash of the story. Those of other nodes would lead away from it."""
-    crashes = [line for line in card.lines if line.stack]
-    nearest = [line for line in card.lines if line.is_nearest_fault] or crashes[-1:]
-    return crash_lines(open_run(Path(summary.run)), [line.at_us for line in nearest])
 
 
 def _story_lines(card: Card) -> list[str]:

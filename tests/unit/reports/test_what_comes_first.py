@@ -12,11 +12,13 @@ import msgspec
 import pytest
 
 from cluster.systems.etcd import Etcd
+from cluster.systems.weaknesses import REDIS_LOG
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems import went_through
 from commands.cli.output import print_summary, print_worlds
 from commands.cli.progress import progress
 from commands.cli.terminal import guarded_streams
+from harness.checkers.run.rejoin import REPAIRS
 from harness.checkers.signature import Cause
 from harness.checkers.stored_traits import as_stored
 from harness.records.cause_groups import group_of_one
@@ -104,6 +106,16 @@ def test_a_known_weakness_is_one_grey_line_on_a_terminal(monkeypatch) -> None:
     assert "\x1b[2m  excused:   1 known weakness of a dependency" in printed
     assert re.findall("! (.*)", printed) == ["jobs: job 7 ran twice", "errors: worker ended"]
     assert "accepted" not in printed
+
+
+def test_an_excused_weakness_names_its_dependency_and_its_repair(capsys) -> None:
+    """Nobody runs that repair in production unless they are told."""
+    accepted = [group("errors", "crash") | {"known": REDIS_LOG.words}]
+    print_summary(billed_twice(is_known=True).replace(accepted=accepted, facts={REPAIRS: 1}))
+    excused = capsys.readouterr().out.partition("excused:")[2]
+
+    assert "with 1 repair that production would need too" in excused
+    assert "Redis" in excused
 
 
 @pytest.mark.parametrize(("rule", "ticks"), [("no-job-takes-effect-twice", 2), ("another", 0)])
