@@ -4,6 +4,8 @@
     REPRISE_TEST_ARCH=arm64 ./reprise test benchmarks/proofs/test_stock_kernel.py -n 0 -s
 
 One guest runs the commands of all chosen tests. See ``benchmarks/stock_kernel.sh`` for its needs.
+It must have a whole core. With less, Redis Sentinel alone keeps the guest busy, the faults come too
+late, and the run is unknown.
 """
 
 import os
