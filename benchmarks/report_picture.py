@@ -15,6 +15,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from contextlib import chdir
 from pathlib import Path
 
 from application_bugs import BUGS, copy_with
@@ -120,8 +121,9 @@ def picture_of_report(folder: Path) -> None:
 def picture_of_story(folder: Path) -> None:
     """Search the shop that acknowledges too early, and save its page down to the first finding."""
     system = copy_with("rq_on_redis", BUGS["rq_on_redis"]["early-ack"], folder / "shop")
-    where = [f"--system={system}", "--world=sim", f"--store={folder / 'store'}"]
-    main(["search", *where, "--seed=570000", "--jobs=1", "--budget=5m"])
+    where = [f"--system={system}", "--world=sim"]
+    with chdir(folder):  # the page names any other store than the default one
+        main(["search", *where, "--seed=570000", "--jobs=1", "--budget=5m"])
     report = Path(shutil.copy(folder / "store" / "latest" / "report.html", folder))
     with open_browser() as browser:
         page = browser.page(report, width=WIDTH)
