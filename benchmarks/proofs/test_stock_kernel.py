@@ -92,7 +92,7 @@ CASES = {
         ),
         "netem": Case(f"{MEASURE_PACKETS} && modules", 0, "8 passed.*modules: sch_netem"),
         "redis-sim": Case(SIMULATE, 0, VALID),
-        "explore": Case(EXPLORE, 1, "INVALID.*fsync"),
+        "explore": Case(EXPLORE, 1, "INVALID.*db.py:29 in commit.*no sync lies between them"),
         "doctor": Case(
             "as_user reprise doctor",
             0,
