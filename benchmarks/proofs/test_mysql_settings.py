@@ -35,18 +35,26 @@ def power_loss(time_s: float) -> dict[str, Any]:
 def test_elements_survive_a_power_loss_if_the_logs_are_synced(
     tmp_path: Path, system: str, unsafe: str, value: int
 ) -> None:
-    """One log is not enough: recovery rolls back what the other one does not have."""
-    result = reprise.run(
-        "set",
-        system=system,
-        store=tmp_path,
-        faults=[power_loss(1.0)],
-        options={unsafe: value},
-        time_limit_s=2,
-    )
+    """One log is not enough: recovery rolls back what the other one does not have.
+
+    MySQL can lose only its last commits, and any later sync of InnoDB's log saves them. So one
+    power loss may take nothing, and each setting gets several.
+    """
+    for seed in range(8):
+        result = reprise.run(
+            "set",
+            system=system,
+            store=tmp_path,
+            seed=seed,
+            faults=[power_loss(1.0)],
+            options={unsafe: value},
+            time_limit_s=2,
+        )
+        assert result.data["facts"]["power_losses"] == 1
+        if result.valid is not True:
+            break
 
     assert result.valid is bool(value), result.findings
-    assert result.data["facts"]["power_losses"] == 1
 
 
 @pytest.mark.parametrize(
