@@ -48,8 +48,8 @@ shrink = "15s"
 name = "counter under all faults"
 search = "counter"
 worlds = ["sim"]
-budget = "40s"
-scenario = { system = "./tally.py" }
+budget = "{budget}"
+scenario = {{ system = "./tally.py" }}
 """
 ACCEPTED = "errors: no-unexpected-failure (cannot start: torn record at byte N of the log)"
 COMMITS = {
@@ -76,11 +76,12 @@ def run_nights(folder: Path) -> Path:
     """Make each commit in `folder` and run a night of it. Return the page of the last night."""
     for name in PROGRAM:
         shutil.copy(ROOT / "tests" / "support" / "programs" / name, folder)
-    (folder / "night.toml").write_text(PLAN)
     (folder / "known.txt").write_text(f"{ACCEPTED}  # the operator cuts the log\n")
     git = ["git", "-c", "user.name=team", "-c", "user.email=team@localhost"]
     reprise = [sys.executable, "-P", str(ROOT / "commands" / "cli" / "__main__.py")]
     for subject, bugs in COMMITS.items():
+        budget = "2m" if "TWICE" in bugs else "20s"  # few seeds show that bug
+        (folder / "night.toml").write_text(PLAN.format(budget=budget))
         lines = [f"/* {subject} */\n", *(f"#define {bug}\n" for bug in bugs)]
         (folder / "bugs.h").write_text("".join(lines))
         for words in (["init"], ["add", "bugs.h", *PROGRAM], ["commit", "-m", subject]):
