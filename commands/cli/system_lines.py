@@ -2,6 +2,7 @@
 
 Such a message begins with the file, perhaps a service, and the attribute or key:
 ``app.py: service cache: port: 'x' is not allowed; ...``. For TOML see `harness.toml_places`.
+Every mistake passes through here, so the modules of systems are loaded only for such a message.
 """
 
 import ast
@@ -13,10 +14,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from cluster.systems.compose.keys import SETTINGS
-from cluster.systems.compose.surroundings import Surroundings, text_of
-from cluster.systems.system import System
-from cluster.systems.user_code import UserLoader
 from harness.errors import UserMistake
 from harness.text_files import read_bytes
 from harness.toml_reader import BYTES_MAX
@@ -26,7 +23,7 @@ _Place = tuple[Path, int]
 _MISTAKE: Final = re.compile(
     r"(?:^|(?<=: ))(?P<file>[^:\n]+\.(?:py|ya?ml)): "
     r"(?:(?:the )?service (?P<service>[\w.-]+): )?"
-    rf"(?P<settings>{SETTINGS}(?P<top> at the top)?(?: has no key '|:? ))?"
+    r"(?P<settings>x-reprise(?P<top> at the top)?(?: has no key '|:? ))?"
     r"(?P<key>[\w-]+)"
 )
 
@@ -47,6 +44,8 @@ def with_system_line(message: str) -> str:
 
 def _in_python(file: Path, named: re.Match[str]) -> Iterator[_Place]:
     """Yield where the attribute is set; for a service that lacks it, where that is listed."""
+    from cluster.systems.system import System
+
     systems = [
         value
         for name, module in [*sys.modules.items()]
@@ -62,6 +61,8 @@ def _in_python(file: Path, named: re.Match[str]) -> Iterator[_Place]:
 
 def _file_of(module: str) -> Path | None:
     """Return the file of a loaded module, if it is the user's."""
+    from cluster.systems.user_code import UserLoader
+
     loader = inspect.getattr_static(sys.modules.get(module), "__loader__", None)
     return Path(loader.path) if isinstance(loader, UserLoader) else None
 
@@ -84,6 +85,9 @@ def _sets(statement: ast.stmt, name: str) -> bool:
 def _in_compose(file: Path, named: re.Match[str]) -> Iterator[_Place]:
     """Yield where the key is set; if it is nowhere, the ``x-reprise`` that the message names."""
     import yaml
+
+    from cluster.systems.compose.keys import SETTINGS
+    from cluster.systems.compose.surroundings import Surroundings, text_of
 
     try:
         trees = {one: yaml.compose(text_of(one)) for one in reversed(Surroundings(file).merged)}
