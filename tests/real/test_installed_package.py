@@ -272,18 +272,6 @@ def test_a_type_checker_sees_our_types_and_the_projects(python: Path, project: P
     assert "tuple[str, int]" in output.replace("builtins.", "")
 
 
-@pytest.mark.long("installations")
-def test_removing_it_leaves_the_other_package(installation: Path) -> None:
-    """No file of the other distribution is touched."""
-    python = installation / "venv" / "bin" / "python"
-    run(*PIP, "--python", python, "uninstall", "--yes", "reprise-harness", folder=installation)
-
-    assert (
-        run(python, "-c", "import cluster; print(cluster.STRANGER)", folder=installation)
-        == "True\n"
-    )
-
-
 def test_the_package_names_only_what_it_has(installation: Path, tmp_path: Path) -> None:
     """Help and templates lead to pages that exist, and list no command of a checkout."""
     program = installation / "venv" / "bin" / "reprise"
@@ -296,3 +284,15 @@ def test_the_package_names_only_what_it_has(installation: Path, tmp_path: Path) 
         pages = re.findall(r"[^\s(]*docs/\S+\.md", text)
         assert pages
         assert [page for page in pages if not (tmp_path / page).is_file()] == []
+
+
+@pytest.mark.long("installations")
+def test_removing_it_leaves_the_other_package(installation: Path) -> None:
+    """No file of the other distribution is touched. It ends the installation, so it is last."""
+    python = installation / "venv" / "bin" / "python"
+    run(*PIP, "--python", python, "uninstall", "--yes", "reprise-harness", folder=installation)
+
+    assert (
+        run(python, "-c", "import cluster; print(cluster.STRANGER)", folder=installation)
+        == "True\n"
+    )
