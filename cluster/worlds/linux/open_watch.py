@@ -21,7 +21,7 @@ INCOMPLETE = b"incomplete"
 """Stands among the paths if some were missed. A zero byte follows each."""
 INTERRUPTED = b"interrupted"
 """Stands among them if a signal has interrupted a held call."""
-_MARK, _MARK_EVERY_S = b"/proc/reprise-mark", 0.05
+_MARK = b"/proc/reprise-mark"
 
 _FANOTIFY, _SECCOMP = b"f", b"s"
 _AT_FDCWD, _PATH_BYTES = -100, 4096
@@ -47,74 +47,94 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 class OpenWatch:
-    """Make it before a fork. The child then calls `begin`, and the parent `serve`."""
+    """Watches the descendants of this process, with a child process that notes the paths.
+
+    This process is filtered too, and makes a held call before and after the program. So no gap is
+    missed, even if the program is killed just after it.
+    """
 
     def __init__(self, file: str, data: str) -> None:
         """Paths are appended to `file`, except those in the folder `data`."""
+        self._notes = _Notes(file, data)
+        self._channel, other_end = _socket.socketpair()
+        self._child = os.fork()
+        if self._child == 0:
+            self._channel.close()
+            os.closerange(0, 2)  # the harness waits for the end of these pipes
+            self._notes.serve(other_end)
+            os._exit(0)
+        other_end.close()
+        self._group = _libc.fanotify_init(_FAN_CLOEXEC | _FAN_NONBLOCK, os.O_RDONLY | os.O_NONBLOCK)
+        if self._group >= 0:
+            return
+        if (listener := _filter_opens()) < 0:
+            self._notes.add(INCOMPLETE)
+            return
+        self._hand_over(_SECCOMP, listener)
+        _libc.open(_MARK, os.O_RDONLY)
+
+    def add_mounts(self) -> None:
+        """Call it in the process that has made the program's own mounts."""
+        if self._group >= 0:
+            _mark_mounts(self._group)
+            # Events have their paths only while these mounts exist, so the child keeps them.
+            self._hand_over(_FANOTIFY, self._group, os.open("/proc/self/ns/mnt", os.O_RDONLY))
+
+    def close(self) -> None:
+        """Wait until all is noted. Call it when the program has ended, and open no more files."""
+        _libc.open(_MARK, os.O_RDONLY)
+        self._channel.close()
+        if os.waitpid(self._child, 0)[1] != 0:
+            self._notes.add(INCOMPLETE)
+
+    def _hand_over(self, kind: bytes, *descriptors: int) -> None:
+        packed = struct.pack(f"{len(descriptors)}i", *descriptors)
+        self._channel.sendmsg([kind], [(_socket.SOL_SOCKET, _socket.SCM_RIGHTS, packed)])
+        for descriptor in descriptors:
+            os.close(descriptor)
+
+
+class _Notes:
+    """Writes each path once."""
+
+    def __init__(self, file: str, data: str) -> None:
         self._file = os.open(file, os.O_WRONLY | os.O_APPEND)
         self._ignored = (*_OF_THE_KERNEL, os.fsencode(data) + b"/")
         self._seen: set[bytes] = set()
-        self._parent, self._child = _socket.socketpair()
         self._next_call: int | None = None
-        self.mark_every_s: float | None = None
-        """How often the child must call `mark`; None if no calls are held."""
 
-    def begin(self) -> None:
-        """Have this process and its children watched. It must have mounts of its own."""
-        # Events have their paths only while these mounts exist, so the parent keeps them.
-        mounts = os.open("/proc/self/ns/mnt", os.O_RDONLY)
-        kind, source = _FANOTIFY, _mark_mounts()
-        if source < 0:
-            kind, source = _SECCOMP, _filter_opens()
-        if source < 0:
-            self._note(INCOMPLETE)
-        else:
-            rights = (_socket.SOL_SOCKET, _socket.SCM_RIGHTS, struct.pack("ii", source, mounts))
-            self._child.sendmsg([kind], [rights])
-            os.close(source)
-            self.mark_every_s = _MARK_EVERY_S if kind == _SECCOMP else None
-        os.close(mounts)
-        self._child.close()
-        self.mark()
-
-    def mark(self) -> None:
-        """Make a held call, which shows a gap before it even if the program opens nothing more."""
-        if self.mark_every_s:
-            _libc.open(_MARK, os.O_RDONLY)
-
-    def serve(self, end: int) -> None:
-        """Note paths until the descriptor `end` is readable."""
-        self._child.close()
-        kind, rights, _, _ = self._parent.recvmsg(1, _socket.CMSG_SPACE(struct.calcsize("ii")))
+    def serve(self, channel: _socket.socket) -> None:
+        """Get a source of paths from `channel`, and note them until its other end is closed."""
+        kind, rights, _, _ = channel.recvmsg(1, _socket.CMSG_SPACE(struct.calcsize("ii")))
         if not rights:
             return
-        source, _ = struct.unpack("ii", rights[0][2])
+        (source,) = struct.unpack_from("i", rights[0][2])
         if kind == _SECCOMP:
             # This is quicker, since Linux 6.6.
             _libc.ioctl(source, ctypes.c_ulong(_SET_FLAGS), ctypes.c_ulong(_SYNC_WAKE_UP))
         handle = self._read_events if kind == _FANOTIFY else self._answer_call
         waiting = select.poll()
         waiting.register(source, select.POLLIN)
-        waiting.register(end, select.POLLIN)
+        waiting.register(channel, select.POLLIN)
         while True:
             ready = dict(waiting.poll())
             if ready.get(source, 0) & select.POLLIN:
                 handle(source)
-            elif end in ready or ready[source] & select.POLLHUP:
+            elif channel.fileno() in ready or ready[source] & select.POLLHUP:
                 return
 
     def _read_events(self, group: int) -> None:
         try:
             events = os.read(group, _EVENT.size * _EVENTS_AT_ONCE)
         except OSError:  # the file of this event cannot be opened again
-            self._note(INCOMPLETE)
+            self.add(INCOMPLETE)
             return
         for (file,) in _EVENT.iter_unpack(events):
             try:
-                self._note(os.readlink(b"/proc/self/fd/%d" % file))
+                self.add(os.readlink(b"/proc/self/fd/%d" % file))
                 os.close(file)
             except OSError:  # the queue has overflowed, or the path is too long
-                self._note(INCOMPLETE)
+                self.add(INCOMPLETE)
 
     def _answer_call(self, listener: int) -> None:
         call = ctypes.create_string_buffer(_CALL.size)
@@ -122,22 +142,23 @@ class OpenWatch:
             return  # its thread got a signal
         identity, thread, number, first, second = _CALL.unpack(call.raw)
         if self._next_call not in (None, identity):
-            self._note(INTERRUPTED)
+            self.add(INTERRUPTED)
         self._next_call = identity + 1
         is_openat = number == _MACHINES[os.uname().machine][2]
         folder, address = (ctypes.c_int(first).value, second) if is_openat else (_AT_FDCWD, first)
         try:
             if (path := _path_in(thread, folder, address)) != _MARK:
-                self._note(path)
-                self._note(os.readlink(b"/proc/%d/exe" % thread))
+                self.add(path)
+                self.add(os.readlink(b"/proc/%d/exe" % thread))
         except PermissionError:
-            self._note(INCOMPLETE)
+            self.add(INCOMPLETE)
         except (OSError, OverflowError):  # the thread was killed, or the call is going to fail
             pass
         answer = struct.pack("QqiI", identity, 0, 0, _CONTINUE)
         _libc.ioctl(listener, ctypes.c_ulong(_SEND), answer)
 
-    def _note(self, path: bytes) -> None:
+    def add(self, path: bytes) -> None:
+        """Note a path, `INCOMPLETE` or `INTERRUPTED`."""
         if len(self._seen) >= PATHS_MAX:
             path = INCOMPLETE
         if path not in self._seen and not path.startswith(self._ignored):
@@ -145,11 +166,8 @@ class OpenWatch:
             os.write(self._file, path + b"\0")
 
 
-def _mark_mounts() -> int:
-    """Return a group of fanotify for the mounts of this process; -1 if Linux refuses."""
-    group: int = _libc.fanotify_init(_FAN_CLOEXEC | _FAN_NONBLOCK, os.O_RDONLY | os.O_NONBLOCK)
-    if group < 0:
-        return group
+def _mark_mounts(group: int) -> None:
+    """Add the mounts of this process to a `group` of fanotify."""
     with open("/proc/self/mounts", "rb") as table:
         kinds = {words[1]: words[2] for words in (line.split(b" ") for line in table)}
     events = ctypes.c_uint64(_FAN_OPEN | _FAN_ONDIR)
@@ -159,7 +177,6 @@ def _mark_mounts() -> int:
             continue
         folder = escaped.replace(rb"\040", b" ")
         _libc.fanotify_mark(group, _FAN_MARK_ADD | _FAN_MARK_MOUNT, events, _AT_FDCWD, folder)
-    return group
 
 
 def _filter_opens() -> int:
@@ -167,6 +184,7 @@ def _filter_opens() -> int:
     if os.uname().machine not in _MACHINES:
         return -1
     architecture, seccomp, openat, plain_open = _MACHINES[os.uname().machine]
+    not_for_reading = os.O_WRONLY | os.O_RDWR | os.O_PATH
     # A jump has the numbers of rows that it skips if it is true, and if it is false.
     rows = [
         (_LOAD, 0, 0, 4),
@@ -174,10 +192,10 @@ def _filter_opens() -> int:
         (_LOAD, 0, 0, 0),
         (_IF_EQUAL, 0, 2, openat),
         (_LOAD, 0, 0, 32),  # its flags
-        (_IF_ANY_BIT, 4, 3, os.O_WRONLY | os.O_RDWR),
+        (_IF_ANY_BIT, 4, 3, not_for_reading),
         (_IF_EQUAL, 0, 3, plain_open),
         (_LOAD, 0, 0, 24),  # its flags
-        (_IF_ANY_BIT, 1, 0, os.O_WRONLY | os.O_RDWR),
+        (_IF_ANY_BIT, 1, 0, not_for_reading),
         (_RETURN, 0, 0, _NOTIFY),
         (_RETURN, 0, 0, _ALLOW),
     ]

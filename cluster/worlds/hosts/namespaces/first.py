@@ -4,7 +4,7 @@ The first line of standard input is an `Order`, by `marshal` in hexadecimal digi
 makes the namespaces and starts the program in them. Its two processes:
 
 * the outer one waits until every process of the namespace has ended, then exits; if the harness is
-  gone, it removes the control group first. Meanwhile it notes the files that they open;
+  gone, it removes the control group first. A child of it may note the files that they open;
 * the inner one has the number 1 there. It ends with the program, at the end of standard input (the
   harness has exited) or by SIGKILL, and the kernel then kills all that is left.
 
@@ -110,9 +110,9 @@ def main() -> int:
     os.close(0)
     if output is not None:
         _pass_on(*output, first)
-    elif watch is not None:
-        watch.serve(linux_calls.pidfd_open(first))
     os.waitpid(first, 0)
+    if watch is not None:
+        watch.close()
     if os.getppid() != harness:
         for group in order["groups"]:
             try:
@@ -177,7 +177,7 @@ def _run_first(order: Order, watch: open_watch.OpenWatch | None) -> NoReturn:
         finally:
             _write_line(pid)
         if watch is not None:
-            watch.begin()
+            watch.add_mounts()
         awake, wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         signal.set_wakeup_fd(wake, warn_on_full_buffer=False)
         signal.signal(signal.SIGCHLD, lambda *_: None)
@@ -185,9 +185,7 @@ def _run_first(order: Order, watch: open_watch.OpenWatch | None) -> NoReturn:
         if program == 0:
             _become(order, groups)
         while True:
-            ready, _, _ = select.select([0, awake], [], [], watch.mark_every_s if watch else None)
-            if watch is not None:
-                watch.mark()
+            ready, _, _ = select.select([0, awake], [], [])
             if awake in ready:
                 os.read(awake, 4096)
                 code = _reap(program)
