@@ -30,6 +30,7 @@ from commands.campaign.run.replay import another_way, failure_of
 from commands.campaign.run.storing import store_finished
 from commands.campaign.systems.execution import execute_system
 from commands.campaign.systems.recorded_faults import written_down
+from harness.checkers.finding_order import summary as summary_of
 from harness.errors import RunFailed, UserMistake
 from harness.records.failure_cause import Cause, fails_for, findings_of, other_causes
 from harness.records.shrunk import measured_rate
@@ -78,6 +79,12 @@ class Repetition(msgspec.Struct, frozen=True, kw_only=True):
     finished: Finished
     folder: Path
     reach: SshAccess | None
+
+    def shows_more_than(self, other: Repetition) -> bool:
+        """Return whether to keep this one instead. An unknown run may hide the failure."""
+        if self.alike:
+            return not other.alike
+        return self.finished.results.valid == "unknown" and other.finished.results.valid is True
 
     def keep(self, folder: Path) -> RunFolder:
         """Store the run in `folder`, in place of an earlier one."""
@@ -179,6 +186,8 @@ def repeat_failure(
     kept: Repetition | None = None
     otherwise: list[list[str]] = []
     """The causes of each repeat that failed in another way."""
+    unknown: list[str] = []
+    """Why each of the repeats without a verdict has none."""
     base, began_s = folder_for_repeats(failure.run, failure.copy), time.monotonic()
     folder, passed = base / REPLAYED, base / PASSED
     budget_s = CHANGED_BUDGET_S if failure.copy.changed and times is None else math.inf
@@ -193,12 +202,15 @@ def repeat_failure(
                 break
             runs += 1
             failed += repetition.alike
-            if others := other_causes(failure.cause, repetition.finished.results):
+            results = repetition.finished.results
+            if results.valid == "unknown":
+                unknown.append(next(map(summary_of, results.evidence), ""))
+            if others := other_causes(failure.cause, results):
                 otherwise.append(others)
             if others and len(otherwise) == 1:
                 repetition.keep(base / OTHERWISE)
                 kept = kept or repetition
-            elif not others and (kept is None or (repetition.alike and not kept.alike)):
+            elif not others and (kept is None or repetition.shows_more_than(kept)):
                 repetition.keep(folder if repetition.alike else passed)
                 kept = repetition
             progress(runs, failed)
@@ -216,6 +228,8 @@ def repeat_failure(
         "changed_files": [*failure.copy.changed],
         "interrupted": is_interrupted,
         "did_not_start": repeats.lost,
+        "unknown": len(unknown),
+        "why_unknown": next(iter(unknown), ""),
         "cause": msgspec.to_builtins(failure.cause),
         "what": failure.words,
         "failed_otherwise": len(otherwise),
@@ -275,12 +289,13 @@ def _failed_otherwise(summary: Mapping[str, Any]) -> list[str]:
 def describe_repeats(summary: Mapping[str, Any]) -> str:
     """Return the summary of `repeat_failure` as text."""
     before, program = summary["program_before"], summary["program"]
-    lost = summary["did_not_start"]
+    lost, unknown = summary["did_not_start"], summary.get("unknown")
     scenario, run = shlex.quote(summary["scenario"]), shlex.quote(summary["replayed"])
     lines = [
         f"{summary['failed']} of {summary['runs']} repeats failed again: {summary['what']}",
         *(["  interrupted; the repeat under way does not count"] if summary["interrupted"] else []),
         *_failed_otherwise(summary),
+        *([f"  {unknown} proved nothing: {summary['why_unknown']}"] if unknown else []),
         *([f"  another version: it was {before}, and is {program}"] if before != program else []),
         *([f"  {lost} more did not start"] if lost else []),
         *([f"  {rate_words(summary)}", fix_line(summary)] if summary["changed_files"] else []),

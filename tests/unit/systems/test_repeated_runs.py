@@ -124,6 +124,24 @@ def test_a_run_is_repeated_until_the_answer_is_clear(
     assert again(failed_run, times) == expected
 
 
+def test_a_repeat_without_a_verdict_is_counted_and_kept(failed_run: RunFolder, monkeypatch) -> None:
+    """It may hide the failure, so it replaces the repeat that has passed."""
+    passed = results(fails=False)
+    doubt = {"valid": "unknown", "evidence": [{"checker": "harness", "what": "it was disturbed"}]}
+    outcomes = iter([passed, passed | doubt, passed])
+
+    def execute(scenario: Scenario, _folder: RunFolder, _reach: Any) -> Finished:
+        return Finished(scenario=scenario, results=next(outcomes), history=[], trace=[], draws={})
+
+    monkeypatch.setattr(repeats, "execute_system", execute)
+
+    failure = recorded_failure(failed_run, known())
+    summary = repeat_failure(failure, times=3, progress=lambda _runs, _failed: None)
+
+    assert "  1 proved nothing: it was disturbed" in repeats.describe_repeats(summary)
+    assert RunFolder(Path(summary["run"])).read_results().valid == "unknown"
+
+
 def test_an_interrupt_keeps_the_repeats_so_far(failed_run: RunFolder, system: Any) -> None:
     """The third is under way, and does not count."""
 
