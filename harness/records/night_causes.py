@@ -37,6 +37,9 @@ _HITS_OF_A_SHORTER_SEARCH: Final = 5
 """With fewer, its rate does not replace that of longer ones: one lucky seed would make a rare cause
 look frequent, and a few clean runs would then fix it.
 """
+_DOUBT: Final = (
+    "a run has failed that Reprise may have disturbed; to be sure, set REPRISE_NO_WATCH=1"
+)
 
 
 class Moment(msgspec.Struct, frozen=True):
@@ -257,6 +260,7 @@ class _EntryNight:
         # A rough signature becomes the first precise one. Any other is a cause of its own.
         sightings = [one for one in sightings if one[0].cause == sightings[0][0].cause]
         problems = [one.problems.get(cause.signature, "") for one in self._observations]
+        problems += [_DOUBT for one in self._observations if one.doubts and not sightings]
         mark: Mark
         if sightings:
             cause = self._seen(cause, sightings)
@@ -358,6 +362,9 @@ class _EntryNight:
             cause = _counted(replace(cause, has_changed=changed), observation, hits=0)
         if cause.state == "fixed" and cause.has_changed:
             return cause
+        if any(one.doubts for one in self._observations):  # the evidence for a fix begins anew
+            reproducer, search = replace(cause.reproducer, clean=0), replace(cause.search, clean=0)
+            cause = replace(cause, reproducer=reproducer, search=search)
         if tested and cause.has_changed and _has_enough_clean_runs(cause):
             return replace(cause, state="fixed", fixed=self._moment(tested[-1]))
         if cause.is_accepted_by(self._accept):

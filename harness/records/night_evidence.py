@@ -155,6 +155,8 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """Signature -> the clean runs of `search` that lacked its faults or its rule."""
     problems: dict[str, str] = {}
     """Signature -> why its reproducer gave no result."""
+    doubts: int = 0
+    """How many runs have failed only in a try that Reprise may have disturbed."""
 
 
 def digest(value: object) -> str:

@@ -19,6 +19,7 @@ from typing import Final
 import msgspec
 
 from cluster.systems.secrets_around import kept_variables
+from cluster.worlds.hosts.namespaces.opened_files import SWITCH
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.bisect.rules import Runs, is_rate_measured, mark_of, similar_cause
 from commands.campaign.project.copies import copy_in
@@ -67,6 +68,7 @@ def run_commit(request_file: str) -> None:
     request = msgspec.json.decode(file.read_bytes(), type=Request)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     threading.Thread(target=_end_with_parent, daemon=True).start()
+    os.environ[SWITCH] = "1"  # nobody asks which files these runs open, so nothing may disturb them
     runs = Runs()
     try:
         failed = results_of_reproducer(open_run(Path(request.run)), request.cause)

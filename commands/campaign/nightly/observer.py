@@ -41,7 +41,7 @@ from harness.records.night_sightings import (
     shrunk_for,
 )
 from harness.records.project import read_project
-from harness.run_result import RunResult
+from harness.run_result import DISTURBED, RunResult
 from harness.scenario import Scenario
 from harness.store import RunFolder, open_run, write_atomically
 
@@ -122,6 +122,7 @@ class Observer:
             _written_so_far(file.parent),
             None if step.built_images is None else PlanBuild(Path(step.folder), step.built_images),
         )
+        self._doubts = earlier.doubts
         self._without_evidence: Counter[str] = Counter()
         self._hits: Counter[tuple[Cause, bool]] = Counter()
         budget_s = step.budget_s if step.kind == "search" else 0.0
@@ -147,6 +148,7 @@ class Observer:
     def add_own_run(self, record: RunRecord) -> None:
         """Count a run of the entry itself."""
         causes = causes_in(record)
+        self.add_doubt(record)
         if record.state == COUNTED:
             clean = is_clean(record) and bool(struck_kinds(record.facts))
             self._search = with_run(self._search, record.seed, is_hit=False, is_clean=clean)
@@ -156,6 +158,12 @@ class Observer:
             self._hits.update({(one.cause, one.is_accepted) for one in causes})
         for seen in causes:
             self.add_cause(seen, record.run)
+
+    def add_doubt(self, record: RunRecord) -> bool:
+        """Count a run if it is one of `Observation.doubts`, and return whether it is the first."""
+        is_doubt = record.valid == "unknown" and DISTURBED in record.facts
+        self._doubts += is_doubt
+        return is_doubt and self._doubts == 1
 
     def add_cause(self, seen: SeenCause, run: str) -> None:
         """Note a cause of the run in the folder `run`, which is empty if it was not stored."""
@@ -201,6 +209,7 @@ class Observer:
             reproduced=self.reproduced,
             without_evidence={**self._without_evidence},
             problems=self.problems,
+            doubts=self._doubts,
         )
         write_atomically(self._file, msgspec.json.encode(observation))
 

@@ -195,7 +195,8 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         is_kept = any(self._is_news(one) and not self.observer.has_run_of(one) for one in causes)
         for seen in causes:
             self.observer.add_cause(seen, record.run if is_kept else "")
-        if not is_kept:
+        is_first_doubt = self.observer.add_doubt(record)
+        if not (is_kept or is_first_doubt):
             self.runner.remove(record.run)
         if record.state != COUNTED:
             raise OutOfTime
