@@ -29,6 +29,7 @@ _BEFORE_A_PASSWORD = re.compile(
 )
 _HINTS = (b"pass", b"pw", b"secret", b"token", b"_key", b"auth", b" -a", b" -p", b"@")
 """That pattern is slow, and matches only in text that has one of these."""
+_BASH_ESCAPES = str.maketrans({"\\": r"\\", "'": r"\'", "\n": r"\n", "\r": r"\r", "\t": r"\t"})
 _CONTEXT_BYTES = 128
 _PIECE_BYTES = 8
 _SEARCHES_MAX = 16
@@ -169,7 +170,7 @@ def _spellings(secret: str) -> Iterator[bytes]:
         in_json[0].replace("/", r"\/"),
         re.sub(r"[<>&]", lambda sign: rf"\u{ord(sign[0]):04x}", in_json[1]),  # as Go does
     ]
-    quoted = [secret.replace("'", escaped) for escaped in ("'\"'\"'", r"'\''", "''")]
+    quoted = [*_in_shells(secret), secret.replace("'", "''")]
     in_python = [repr(secret)[1:-1], repr(raw)[2:-1]]
     yield from map(_encoded, [secret, *in_urls, *in_json, *quoted, *in_python])
     for shift in range(3):
@@ -177,6 +178,19 @@ def _spellings(secret: str) -> Iterator[bytes]:
         first, last = (shift * 4 + 2) // 3, (shift + len(raw)) * 4 // 3
         if last - first >= _UNMISTAKABLE_BYTES:
             yield b64encode(bytes(shift) + raw)[first:last]
+
+
+def _in_shells(secret: str) -> Iterator[str]:
+    """Yield `secret` as ``set -x``, ``export -p`` and ``printf %q`` quote it."""
+    yield secret.replace("'", "'\"'\"'")
+    yield secret.replace("'", r"'\''")
+    yield re.sub("'+", "'\"\\g<0>\"'", secret).removesuffix("'")  # as dash does
+    yield re.sub(r'[$`"\\]', r"\\\g<0>", secret)
+    yield re.sub(r"""[ !"$&'()*,;<>?[\\\]^`{|}]|^[#~]|(?<=[=:])~""", r"\\\g<0>", secret)
+    # Bash writes $'...' if a character is not printable, which depends on its locale.
+    escaped = secret.translate(_BASH_ESCAPES)
+    yield escaped
+    yield "".join(chr(one) if 32 <= one < 127 else f"\\{one:03o}" for one in _encoded(escaped))
 
 
 def _encoded(secret: str) -> bytes:

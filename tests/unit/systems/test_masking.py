@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import shlex
+import string
 import subprocess
 import sys
 import time
@@ -73,6 +74,22 @@ def test_the_parts_of_a_secret_file_are_masked_alone():
 def test_an_escaped_password_is_masked(spell):
     """Only its quotes stay."""
     assert Mask([AWKWARD]).text(spell(AWKWARD)).strip("'\"") == "***"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("locale", ["C", "C.UTF-8"])
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+def test_a_password_is_masked_however_a_real_shell_quotes_it(shell, locale):
+    """Each sign stands at the start, in the middle and at the end of a password."""
+    signs = [*string.punctuation, " ", "''", "=~", "\n'$", "\t\\", "ü$", "ü\n"]
+    secrets = {f"V{at}": f"{sign}Xk9{sign}mQ2v{at}z{sign}" for at, sign in enumerate(signs)}
+    values = " ".join(f'"${name}"' for name in secrets)
+    script = f"exec 2>&1; export -p; set; printf '%q ' {values}; set -x; : {values}"
+
+    shown = subprocess.check_output([shell, "-c", script], env=secrets | {"LC_ALL": locale})
+
+    assert shown.count(b"mQ2v") >= 3 * len(secrets)
+    assert [one for one in Mask(secrets.values()).data(shown).split() if b"mQ2v" in one] == []
 
 
 @pytest.mark.parametrize("user", ["a", "ab", "abc"])
