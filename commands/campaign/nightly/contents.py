@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from cluster.systems.compose.deployment import BUILT
 from cluster.worlds.hosts.docker.system_image import ImageSource
-from commands.campaign.project.files import hash_of, was_written
+from commands.campaign.project.files import hash_of, is_readable, was_written
 from commands.campaign.project.libraries import LIBRARY, PROGRAM
 from commands.campaign.project.packages import module_name, package_hash, package_of, release_of
 from commands.campaign.project.references import FILES_MAX, script_of
@@ -144,7 +144,8 @@ class Gatherer:
         of_modules = {folder for file in used if file.suffix == ".py" for folder in file.parents}
         for folder in {*listed} - of_modules - {home, *home.parents}:
             names = [name for name in _names_in(folder) or () if not name.startswith(".")]
-            further |= {folder / name for name in names if not is_document(Path(name))}
+            if not any(_is_module(folder / name) for name in names):
+                further |= {folder / name for name in names if not is_document(Path(name))}
         ignored = [one for one in self._ignored if not home.is_relative_to(one)]
         files = [one for one in {*used, *further} if not any(map(one.is_relative_to, ignored))]
         for file in files:
@@ -168,6 +169,10 @@ class Gatherer:
                 if (path.parent.parent / "pyvenv.cfg").exists() and script_of(path)[:2] == b"#!":
                     # It names the folder of its environment, which another checkout does not share.
                     self._installed.pop(path.name, None)
+
+
+def _is_module(path: Path) -> bool:
+    return path.suffix == ".py" or is_readable(path / "__init__.py")
 
 
 def _names_in(folder: Path) -> list[str] | None:

@@ -75,6 +75,16 @@ def test_only_what_nodes_use_is_a_change(root, name, text, also_opened, is_chang
     assert night(root, OPENED + also_opened, before).differs_from(before) is is_change
 
 
+@pytest.mark.parametrize("module", ["tool.py", "tool/__init__.py"])
+def test_a_folder_in_which_python_looks_in_vain_is_no_part_of_the_program(root, module) -> None:
+    """An editable install puts such a folder on the path, as the checkout of Reprise does."""
+    write(root, f"beside/{module}", "")
+    before = night(root, [*OPENED, "beside"])
+    write(root, "beside/pyproject.toml", "new")
+
+    assert not night(root, [*OPENED, "beside"], before).differs_from(before)
+
+
 def test_installed_data_is_no_executable_whatever_its_mode(root) -> None:
     """Such a file may differ on each machine."""
     for name, text in {"pyvenv.cfg": "", "hosts": "127.0.0.1", "tool": "#!/bin/sh"}.items():
