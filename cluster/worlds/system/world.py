@@ -265,9 +265,9 @@ class SystemWorld(Recovery):
         """Return the containers of which nothing tells whether they serve."""
         return [name for name, slot in self._slots.items() if slot.is_unchecked()]
 
-    def port_history(self, node: str) -> PortHistory:
-        """Return what was seen of the ports that a container declares."""
-        return self._slots[node].ports
+    def port_histories(self) -> dict[str, PortHistory]:
+        """Return what was seen of the ports that containers declare; nothing before the start."""
+        return {name: slot.ports for name, slot in self._slots.items()}
 
     def grace_ns(self, limit_ns: int) -> int:
         """See `nemesis.ready.ReadyChecks`. A time that the system states holds as it is, but any

@@ -187,11 +187,14 @@ class Observer:
         folder = RunFolder(Path(run))
         if not run or not folder.results.exists():
             return False
+        results = folder.read_results()
+        if results.system and results.is_cut_off and not results.first_start_ns:
+            return True  # it has not seen the program, and would make it look like another one
         self._parts |= program_parts(folder)
         images = prepared_image_ids()
         for source, image in images.items():
             self._parts[f"image {source.image or source.dockerfile or source.install}"] = image
-        if (results := folder.read_results()).system:
+        if results.system:
             self._gatherer.add_run(results, read_project(folder.path))
             self._gatherer.add_images(images)
             self._contents = self._gatherer.contents()

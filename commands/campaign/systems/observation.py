@@ -230,10 +230,10 @@ def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
         state[name]["0"][ENDED_LATE] = True
     for name in world.unchecked():
         state[name]["0"][UNCHECKED] = True
-    for name in world.nodes:
-        if ports := world.port_history(name).closed():
+    for name, history in world.port_histories().items():
+        if ports := history.closed():
             state[name]["0"][CLOSED_PORTS] = ports
-        if ports := world.port_history(name).of_restarts():
+        if ports := history.of_restarts():
             state[name]["0"][RESTART_PORTS] = ports
     return state
 
