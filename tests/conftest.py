@@ -94,6 +94,7 @@ NEEDS: dict[str, Callable[[], str | None]] = {
     "ext4": _loop("mkfs.ext4"),
     "fuse": _fuse,
     "gdb": _program("gdb"),
+    "git-lfs": _program("git-lfs"),
     "kvrocks": _program("kvrocks"),
     "mariadb": _program("mariadbd"),
     "mongodb": _program("mongod"),

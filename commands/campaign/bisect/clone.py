@@ -21,6 +21,7 @@ from harness.errors import UserMistake
 
 _PREFIX: Final = "reprise-bisect-"
 _CLONE: Final = "clone"
+_LFS_POINTER: Final = b"version https://git-lfs.github.com/spec/"
 _ONLY_SKIPPED_LEFT: Final = 2
 """An exit code of ``git bisect``."""
 _NAMING_A_REPOSITORY: Final = (
@@ -32,7 +33,7 @@ _NAMING_A_REPOSITORY: Final = (
 )
 _FETCH_SETTINGS: Final = (
     r"^(remote|url|http|credential|protocol|filter)\.|^submodule\..*\.url$"
-    r"|^lfs\.(url|.*\.access)$|^core\.(sshcommand|askpass|gitproxy)$"
+    r"|^lfs\.(url|fetch(in|ex)clude|.*\.access)$|^core\.(sshcommand|askpass|gitproxy)$"
 )
 """The keys of git's configuration that say where objects come from, and how to get in there."""
 
@@ -65,8 +66,8 @@ def commit_range(repository: Path, good: str, bad: str) -> tuple[str, str]:
 class Clone:
     """A bisection in `folder`. Methods raise UserMistake if git fails."""
 
-    def __init__(self, folder: Path, good: str, bad: str) -> None:
-        self.folder = folder
+    def __init__(self, folder: Path, original: Path, good: str, bad: str) -> None:
+        self.folder, self._original = folder, original
         _git(folder, "update-ref", "--no-deref", "HEAD", bad)
         _git(folder, "bisect", "start", "--no-checkout", bad, good)
 
@@ -91,6 +92,24 @@ class Clone:
         """Leave only the files of `commit`: the program of another one must not be tested again."""
         _git(self.folder, "checkout", "--quiet", "--force", "--detach", commit)
         _git(self.folder, "clean", "--quiet", "-ffdx")
+        # Git may be set up to leave pointers, and a program that reads one is not the commit's.
+        for name in self._lfs_pointers():
+            pattern = "/" + re.sub(r"[,\\\[\] ]", "?", name)
+            _git(self.folder, "lfs", "pull", f"--include={pattern}", "--exclude=")
+        if missing := self._lfs_pointers():
+            raise UserMistake(f"Git LFS has not fetched {missing[0]}")
+
+    def _lfs_pointers(self) -> list[str]:
+        """Return the files that lack their content, except those that the user does without."""
+        names = _git(self.folder, "ls-files", "-z", ":(attr:filter=lfs)").split("\0")
+        pointers = [name for name in names if _is_lfs_pointer(self.folder / name)]
+        return [name for name in pointers if not _is_lfs_pointer(self._original / name)]
+
+
+def _is_lfs_pointer(file: Path) -> bool:
+    with suppress(OSError), file.open("rb") as content:
+        return content.read(len(_LFS_POINTER)) == _LFS_POINTER
+    return False
 
 
 @contextmanager
@@ -108,7 +127,7 @@ def cloned(repository: Path, good: str, bad: str) -> Iterator[Clone]:
         options = ("--quiet", "--shared", "--no-checkout", "--origin=origin")
         _git(repository, "clone", *options, ".", str(folder))
         _take_over_remotes(repository, folder)
-        yield Clone(folder, good, bad)
+        yield Clone(folder, repository, good, bad)
 
 
 def _take_over_remotes(repository: Path, clone: Path) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -15,7 +16,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.masking.mask import Secrets
+from cluster.masking.mask import STARS, Secrets
 from cluster.systems.secrets_around import secrets_around
 from cluster.worlds.masked_folder import masking
 from commands.campaign.bisect.clone import Clone, own_environment
@@ -28,6 +29,7 @@ from commands.campaign.bisect.commit_runs import (
 from commands.campaign.bisect.rules import Runs, TestedCommit, mark_of
 from commands.campaign.bisect.todays_files import TodaysFiles
 from commands.campaign.run.cutting_off import OutOfTime
+from harness.errors import UserMistake
 
 _CLEANUP_S: Final = 20.0
 """How long an interrupted run may take to undo its faults."""
@@ -52,15 +54,8 @@ class CommitTester(msgspec.Struct, kw_only=True):
         """See `commands.campaign.bisect.bisection.TestCommit`. Raises OutOfTime."""
         log = self.logs / f"{commit[:12]}.log"
         log.write_bytes(b"")
-        self.clone.check_out(commit)
-        self.build_folder.mkdir(parents=True, exist_ok=True)
-        if self.kept is None:
-            self.kept = self._kept_today(log)
-        if self.build and self._call(["sh", "-c", f"exec </dev/null\n{self.build}"], log):
-            runs = Runs(error="it does not build")
-        else:
-            self._add_todays_files()
-            runs = self._runs(clean_needed, log)
+        problem = self._prepare(commit, log)
+        runs = Runs(error=problem) if problem else self._runs(clean_needed, log)
         if clean_needed is None:
             self.request = msgspec.structs.replace(self.request, distinct=runs.other_causes)
         return TestedCommit(
@@ -70,6 +65,22 @@ class CommitTester(msgspec.Struct, kw_only=True):
             runs=runs,
             log=str(log),
         )
+
+    def _prepare(self, commit: str, log: Path) -> str:
+        """Check `commit` out and build it. Return why it cannot run, if it cannot."""
+        try:
+            self.clone.check_out(commit)
+        except UserMistake as error:  # the remote may have lost an old file
+            words = re.sub(r"(?<=://)[^\s/]+(?=@)", STARS, f"{error}\n")  # a token of the remote
+            log.write_text(self._secrets().mask().text(words), encoding="utf-8")
+            return "git cannot get all its files"
+        self.build_folder.mkdir(parents=True, exist_ok=True)
+        if self.kept is None:
+            self.kept = self._kept_today(log)
+        if self.build and self._call(["sh", "-c", f"exec </dev/null\n{self.build}"], log):
+            return "it does not build"
+        self._add_todays_files()
+        return ""
 
     def _add_todays_files(self) -> None:
         root = Path(self.request.root)

@@ -1,13 +1,16 @@
 """Bisection with real git and made-up runs, and the rule for how many runs are enough."""
 
 import random
+import shutil
 import subprocess
+from pathlib import Path
 
 import pytest
 
 from commands.campaign.bisect import rules
 from commands.campaign.bisect.bisection import bisect
 from commands.campaign.bisect.clone import cloned, commit_range
+from commands.campaign.bisect.commit_tester import CommitTester
 from commands.campaign.bisect.rules import Runs, mark_of
 from commands.campaign.run.cutting_off import OutOfTime
 from harness.checkers.signature import Cause
@@ -129,6 +132,50 @@ def test_old_files_and_submodules_come_from_the_remote_of_a_partial_clone(tmp_pa
         subprocess.run(update, cwd=clone.folder, check=True)
         assert (clone.folder / "file").read_text() == "old\n"
     assert {*checkout.rglob("*")} == before
+
+
+LARGE = "a, [b] ü.bin"
+
+
+@pytest.fixture
+def lfs_checkout(tmp_path, require):
+    """It fetches nothing by itself, and has only the newest content of `LARGE`."""
+    require("git-lfs", "stores large files")
+    script = f"""
+        git() {{ command git -c user.name=a -c user.email=a@b "$@"; }}
+        git init -q hub; cd hub; git lfs install --local; git lfs track '*.bin'
+        echo unused >unused.bin
+        for text in old new; do echo $text >'{LARGE}'; git add .; git commit -qm $text; done
+        cd ..; GIT_LFS_SKIP_SMUDGE=1 git clone -q "file://$PWD/hub" app; cd app
+        git lfs install --local --skip-smudge; git lfs pull --exclude unused.bin
+    """
+    subprocess.run(["sh", "-ec", script], cwd=tmp_path, check=True)
+    return tmp_path / "app"
+
+
+def test_a_commit_gets_the_large_files_that_the_checkout_has(lfs_checkout):
+    """With a pointer in place of its file, the commit that began to use LFS would be blamed."""
+    good, bad = commit_range(lfs_checkout, "HEAD~1", "HEAD")
+
+    with cloned(lfs_checkout, good, bad) as clone:
+        for commit, text in ((bad, "new\n"), (good, "old\n")):
+            clone.check_out(commit)
+            assert (clone.folder / LARGE).read_text() == text
+            assert "oid sha256" in (clone.folder / "unused.bin").read_text()
+
+
+def test_a_commit_whose_large_file_is_lost_is_skipped(lfs_checkout, tmp_path):
+    """Its log has the words of git."""
+    shutil.rmtree(tmp_path / "hub/.git/lfs")
+    good, bad = commit_range(lfs_checkout, "HEAD~1", "HEAD")
+    unused = dict.fromkeys(["request", "today", "build", "build_folder", "end_s"])
+
+    with cloned(lfs_checkout, good, bad) as clone:
+        tester = CommitTester(clone=clone, original=lfs_checkout, logs=tmp_path, **unused)
+        tested = tester.test(good, 1)
+
+    assert (tested.mark, tested.runs.error) == ("skip", "git cannot get all its files")
+    assert "git lfs has failed" in Path(tested.log).read_text()
 
 
 def test_only_abandoned_clones_are_removed(repository, tmp_path, monkeypatch):
