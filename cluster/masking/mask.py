@@ -29,7 +29,10 @@ _BEFORE_A_PASSWORD = re.compile(
 )
 _HINTS = (b"pass", b"pw", b"secret", b"token", b"_key", b"auth", b" -a", b" -p", b"@")
 """That pattern is slow, and matches only in text that has one of these."""
-_BASH_ESCAPES = str.maketrans({"\\": r"\\", "'": r"\'", "\n": r"\n", "\r": r"\r", "\t": r"\t"})
+_BASH_ESCAPES = {
+    ord(sign): f"\\{letter}"
+    for sign, letter in zip("\\'\a\b\x1b\f\n\r\t\v", "\\'abEfnrtv", strict=True)
+}
 _CONTEXT_BYTES = 128
 _PIECE_BYTES = 8
 _SEARCHES_MAX = 16

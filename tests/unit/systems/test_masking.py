@@ -81,7 +81,7 @@ def test_an_escaped_password_is_masked(spell):
 @pytest.mark.parametrize("shell", ["sh", "bash"])
 def test_a_password_is_masked_however_a_real_shell_quotes_it(shell, locale):
     """Each sign stands at the start, in the middle and at the end of a password."""
-    signs = [*string.punctuation, " ", "''", "=~", "\n'$", "\t\\", "ü$", "ü\n"]
+    signs = [*string.punctuation, " ", "''", "=~", "\n'$", "\t\\", "\x1b\a\x01", "ü$", "ü\n"]
     secrets = {f"V{at}": f"{sign}Xk9{sign}mQ2v{at}z{sign}" for at, sign in enumerate(signs)}
     values = " ".join(f'"${name}"' for name in secrets)
     script = f"exec 2>&1; export -p; set; printf '%q ' {values}; set -x; : {values}"
