@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 
@@ -46,6 +47,8 @@ def test_short_opens_of_children_are_noted(tmp_path, require, is_root) -> None:
     code, is_complete, _, paths = json.loads(output)
     own = {path.removeprefix(f"{tmp_path}/") for path in paths if path.startswith(f"{tmp_path}/")}
     assert (code, is_complete, own) == (-9, True, {"a b.conf", "listed"})
+    assert os.path.realpath(shutil.which("cat")) in paths
+    assert [path for path in paths if "/python" in path] == []
 
 
 KILLED = """

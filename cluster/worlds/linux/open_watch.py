@@ -101,6 +101,7 @@ class _Notes:
         self._file = os.open(file, os.O_WRONLY | os.O_APPEND)
         self._ignored = (*_OF_THE_KERNEL, os.fsencode(data) + b"/")
         self._seen: set[bytes] = set()
+        self._own_python = os.readlink(b"/proc/self/exe")
         self._next_call: int | None = None
 
     def serve(self, channel: _socket.socket) -> None:
@@ -147,9 +148,12 @@ class _Notes:
         is_openat = number == _MACHINES[os.uname().machine][2]
         folder, address = (ctypes.c_int(first).value, second) if is_openat else (_AT_FDCWD, first)
         try:
-            if (path := _path_in(thread, folder, address)) != _MARK:
-                self.add(path)
-                self.add(os.readlink(b"/proc/%d/exe" % thread))
+            path = _path_in(thread, folder, address)
+            self.add(path)
+            executable = os.readlink(b"/proc/%d/exe" % thread)
+            # Our own processes open only files of the kernel. Their Python is not the program's.
+            if executable != self._own_python or not (path + b"/").startswith(_OF_THE_KERNEL):
+                self.add(executable)
         except PermissionError:
             self.add(INCOMPLETE)
         except (OSError, OverflowError):  # the thread was killed, or the call is going to fail

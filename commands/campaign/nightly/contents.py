@@ -26,6 +26,8 @@ from harness.records.project import Project
 from harness.run_result import RunResult
 
 _MINOR_VERSION: Final = re.compile(r"(?<=\.so\.)(\d+)[.\d]*$")
+_STRAY: Final = re.compile(r"^[.#]|(~|\.bak|\.orig|\.rej)$")
+"""Hidden files, and what editors and merges leave behind. They count only if a node opens them."""
 _PLAN: Final = re.compile(rb"^\[\[entries\]\]", re.MULTILINE)
 
 
@@ -143,7 +145,7 @@ class Gatherer:
         # Python lists each folder in which it looks for a module, whatever else lies there.
         of_modules = {folder for file in used if file.suffix == ".py" for folder in file.parents}
         for folder in {*listed} - of_modules - {home, *home.parents}:
-            names = [name for name in _names_in(folder) or () if not name.startswith(".")]
+            names = [name for name in _names_in(folder) or () if not _STRAY.search(name)]
             if not any(_is_module(folder / name) for name in names):
                 further |= {folder / name for name in names if not is_document(Path(name))}
         ignored = [one for one in self._ignored if not home.is_relative_to(one)]
