@@ -22,6 +22,8 @@ from harness.typed_record import Record
 
 DISTURBED: Final = "disturbed"
 """The fact that counts the first tries which Reprise may have disturbed, and their folder."""
+UNCONFIRMED: Final = "disturbed_causes_unconfirmed"
+"""The fact that counts the causes which only such a try has shown."""
 
 
 class _Judged(Record):

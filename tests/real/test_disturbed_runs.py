@@ -61,6 +61,7 @@ def reprise(project: Path, words: str) -> subprocess.CompletedProcess:
         pytest.param("2 if is_interrupted() else 1", 2, "results.json", id="wrong answers"),
         pytest.param("os._exit(1) if is_interrupted() else 1", 2, "error.txt", id="no start"),
         pytest.param("3 if is_interrupted() else 2", 1, "results.json", id="a bug beside signals"),
+        pytest.param("None if is_interrupted() else 1", 2, "", id="no verdict"),
         pytest.param("2", 1, "", id="a bug without signals"),
         pytest.param("max(1, is_interrupted())", 0, "", id="signals without a bug"),
     ],
@@ -81,6 +82,18 @@ def test_a_disturbed_failure_is_unknown_unless_it_comes_again(
         assert (run / "disturbed" / name).exists() == bool(first_try)
     is_observed = json.loads((run / "project.json").read_text()).get("is_observed", False)
     assert is_observed == (first_try != "error.txt")
+
+
+@pytest.mark.long("variants")
+def test_another_cause_in_the_second_try_does_not_hide_that_of_the_first(project) -> None:
+    """The first bills twice, and the second bills a job that nobody has submitted."""
+    bill(project, "2 if is_interrupted() else invoices.append(-1) or 1")
+
+    done = reprise(project, f"run {JOBS} --json")
+
+    results = json.loads(done.stdout.splitlines()[-1])
+    assert (done.returncode, results["facts"]["disturbed_causes_unconfirmed"]) == (1, 1)
+    assert results["not_honoured"][-1].endswith("showed: jobs: no-job-takes-effect-twice")
 
 
 @pytest.mark.long("variants")

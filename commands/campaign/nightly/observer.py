@@ -41,7 +41,7 @@ from harness.records.night_sightings import (
     shrunk_for,
 )
 from harness.records.project import read_project
-from harness.run_result import DISTURBED, RunResult
+from harness.run_result import UNCONFIRMED, RunResult
 from harness.scenario import Scenario
 from harness.store import RunFolder, open_run, write_atomically
 
@@ -161,7 +161,7 @@ class Observer:
 
     def add_doubt(self, record: RunRecord) -> bool:
         """Count a run if it is one of `Observation.doubts`, and return whether it is the first."""
-        is_doubt = record.valid == "unknown" and DISTURBED in record.facts
+        is_doubt = UNCONFIRMED in record.facts
         self._doubts += is_doubt
         return is_doubt and self._doubts == 1
 

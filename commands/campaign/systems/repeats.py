@@ -269,6 +269,8 @@ def fix_line(summary: Mapping[str, Any], *, all_passed: bool = False) -> str:
     """Return what the `rate_summary` of a changed program says about a fix, and what to do next."""
     if summary["again"]:
         return "  result:    not fixed: the same failure came back"
+    if summary.get("why_unknown"):
+        return "  result:    unknown: a repeat that proved nothing may hide this failure"
     result = "the fix seems to work" if all_passed else "this failure did not come back"
     return f"  result:    {result} (exit code 2: not reproduced); search again to confirm"
 

@@ -21,7 +21,7 @@ from harness.checkers.composition import HARNESS
 from harness.checkers.evidence import obstructed
 from harness.errors import RunFailed, SystemFailed
 from harness.records.failure_cause import causes_of
-from harness.run_result import DISTURBED, RunResult
+from harness.run_result import DISTURBED, UNCONFIRMED, RunResult
 from harness.store import RunFolder
 
 _HOW: Final = f"by observing its opened files; to be sure, run again with {SWITCH}=1"
@@ -48,7 +48,7 @@ def run_undisturbed(
         aside = _move_aside(folder, before)
         (aside.path / ERROR_FILE).write_text(f"{error}\n", encoding="utf-8", errors="replace")
         aside.settle_disks(keep=True)
-        failure = str(error).partition("\n")[0]
+        causes = [str(error).partition("\n")[0].removesuffix(" Its log ends:")]
     else:
         if first.results.valid is True or not opened.has_disturbed:
             return first
@@ -56,9 +56,9 @@ def run_undisturbed(
             limits = [*first.results.not_honoured, f"Reprise may have disturbed this run {_HOW}"]
             return replace(first, results=first.results.replace(not_honoured=limits))
         store_finished(first, _move_aside(folder, before))
-        failure = "; ".join(cause.words for cause in causes_of(first.results))
+        causes = _signatures(first.results)
     second = unwatched()
-    return replace(second, results=_after_failed_try(second.results, failure))
+    return replace(second, results=_after_failed_try(second.results, causes))
 
 
 def _move_aside(folder: RunFolder, staying: set[Path]) -> RunFolder:
@@ -70,15 +70,23 @@ def _move_aside(folder: RunFolder, staying: set[Path]) -> RunFolder:
     return RunFolder(aside)
 
 
-def _after_failed_try(second: RunResult, failure: str) -> RunResult:
-    """Return the results of the `second` try of a run whose first ended in this `failure`."""
+def _signatures(results: RunResult) -> list[str]:
+    return [cause.signature.words for cause in causes_of(results)] if results.valid is False else []
+
+
+def _after_failed_try(second: RunResult, causes: list[str]) -> RunResult:
+    """Return the results of the `second` try of a run whose first has failed for these `causes`."""
     second = second.replace(facts=second.facts | {DISTURBED: 1})
-    if second.valid is False:
+    unconfirmed = sorted({*causes} - {*_signatures(second)})
+    if second.valid is False and not unconfirmed:
         return second
+    second = second.replace(facts=second.facts | {UNCONFIRMED: len(unconfirmed)})
     what = (
-        f"only the first of two tries has failed, and Reprise may have disturbed it {_HOW}. "
-        f"That try is in the run's folder {DISTURBED}/, and showed: {failure}"
+        f"the first of two tries has failed, but Reprise may have disturbed it {_HOW}. "
+        f"It is in the run's folder {DISTURBED}/. Only that try showed: {'; '.join(unconfirmed)}"
     )
+    if second.valid is False:
+        return second.replace(not_honoured=[*second.not_honoured, what])
     doubt = obstructed(HARNESS, {}, what).evidence
     own = second.checkers[HARNESS]
     own = own.replace(valid="unknown", evidence=[*doubt, *own.evidence])

@@ -139,6 +139,7 @@ def test_a_repeat_without_a_verdict_is_counted_and_kept(failed_run: RunFolder, m
     summary = repeat_failure(failure, times=3, progress=lambda _runs, _failed: None)
 
     assert "  1 proved nothing: it was disturbed" in repeats.describe_repeats(summary)
+    assert "may hide this failure" in repeats.fix_line(summary)
     assert RunFolder(Path(summary["run"])).read_results().valid == "unknown"
 
 
