@@ -219,7 +219,8 @@ def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]
     if step is None:
         return ["Its entry is no longer in the plan."]
     if cause.state == "fixed":
-        sentences = [f"The program has changed. {_clean_runs(cause)}"]
+        changes = f" ({cause.changes})" if cause.changes else ""
+        sentences = [f"The program has changed{changes}. {_clean_runs(cause)}"]
         if step.accept and any(cause.is_accepted_by(one.accept) for one in step.scenarios):
             file = Path(step.accept).name
             sentences.append(f"Remove it from {file}, or no night will fail if it comes back.")
@@ -231,6 +232,8 @@ def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]
         sentences.append("It was accepted, but has now shown in a way that no line covers.")
     if not is_seen and cause.has_changed:
         sentences.append(f"It was not seen tonight, but is not yet fixed. {_clean_runs(cause)}")
+        if cause.example.can_run and not (cause.reproducer.clean or cause.problem):
+            sentences.append("A longer budget gives its reproducer more time.")
     elif not is_seen:
         sentences.append("It was not seen tonight, but the program last tested is one that had it.")
     is_as_before = not is_seen or cause.first_seen.program == cause.last_seen.program

@@ -24,6 +24,7 @@ from harness.checkers.entries import Entry, escaped, is_covered, parse_entry
 from harness.checkers.masked_signatures import reads_as
 from harness.checkers.signature import EXPLORE, Cause
 from harness.records.confidence import clean_runs_needed
+from harness.records.night_contents import some_names
 from harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
 
 State = Literal["new", "back", "open", "accepted", "fixed"]
@@ -73,6 +74,8 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     """The hashes of all in which it was seen."""
     has_changed: bool = False
     """Whether the program that was tested last is none of these."""
+    changes: str = ""
+    """If so, the parts in which it differs from `program`."""
     reproducer: Sample = Sample()
     search: Sample = Sample()
     """Both have `hits` and `runs` of programs with the cause, and `clean` runs of changed ones."""
@@ -353,13 +356,14 @@ class _EntryNight:
             program = observation.program
             if not cause.program.parts:  # its run is gone, so changes count from now on
                 cause = replace(cause, program=program)
-            differs = program.differs_from(cause.program)
+            changes = some_names(program.changes_from(cause.program))
             known_as = program.hash if cause.program.contents else program.hash_of_parts
-            changed = differs and known_as not in cause.bad_programs
-            if program.contents and not differs:  # it is the same one, and more may be known of it
+            changed = bool(changes) and known_as not in cause.bad_programs
+            if program.contents and not changes:  # it is the same one, and more may be known of it
                 contents = program.contents.joined(cause.program.contents or program.contents)
                 cause = replace(cause, program=replace(cause.program, contents=contents))
-            cause = _counted(replace(cause, has_changed=changed), observation, hits=0)
+            cause = replace(cause, has_changed=changed, changes=changes)
+            cause = _counted(cause, observation, hits=0)
         if cause.state == "fixed" and cause.has_changed:
             return cause
         if any(one.doubts for one in self._observations):  # the evidence for a fix begins anew

@@ -40,12 +40,15 @@ class Contents(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """All that tells one program from another."""
         return [self.files, self.packages, self.installed, self.others]
 
-    def differs_from(self, other: Contents) -> bool:
-        """Return whether a part is known to be edited, new or deleted."""
-        for own, theirs in zip(self.hashes, other.hashes, strict=True):
-            if any(theirs.get(name, part) != part for name, part in own.items()):
-                return True
-        return any(map(other._lacks, self.files)) or any(map(self._lacks, other.files))
+    def changes_from(self, other: Contents) -> list[str]:
+        """Return the parts that are known to be edited, new or deleted."""
+        edited = [
+            self.releases.get(name, name)
+            for own, theirs in zip(self.hashes, other.hashes, strict=True)
+            for name, part in own.items()
+            if theirs.get(name, part) != part
+        ]
+        return [*edited, *filter(other._lacks, self.files), *filter(self._lacks, other.files)]
 
     def joined(self, earlier: Contents) -> Contents:
         """Return all that this and an `earlier` look at the same program have shown."""
@@ -75,11 +78,12 @@ class Contents(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
             "packages": [*self.releases.values()],
             "executables and libraries": [PurePosixPath(one).name for one in self.installed],
         }
-        parts = [f"{kind} ({_some(names)})" for kind, names in groups.items() if names]
+        parts = [f"{kind} ({some_names(names)})" for kind, names in groups.items() if names]
         return "; ".join([*parts, *sorted(self.others), "the entry's options"])
 
 
-def _some(names: list[str]) -> str:
+def some_names(names: list[str]) -> str:
+    """Return the first of `names`, and the number of the others."""
     names = sorted(set(names))
     more = len(names[_NAMES_SHOWN:])
     return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more:,} more" if more else "")

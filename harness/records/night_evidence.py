@@ -58,18 +58,24 @@ class Program(msgspec.Struct, frozen=True):
         """What is compared."""
         return (self.contents or Contents(others=self.parts)).words
 
-    def differs_from(self, other: Program) -> bool:
-        """Return whether the program is known to have changed.
+    def changes_from(self, other: Program) -> list[str]:
+        """Return what is known to have changed.
 
         A part that only one of them has is no change, because runs differ in what they open.
         """
         if not self.parts or not other.parts:
-            return False
-        if _without_folders(self.options) != _without_folders(other.options):
-            return True
+            return []
         if self.contents and other.contents:
-            return self.contents.differs_from(other.contents)
-        return any(other.parts.get(name, part) != part for name, part in self.parts.items())
+            names = self.contents.changes_from(other.contents)
+        else:
+            names = [name for name, one in self.parts.items() if other.parts.get(name, one) != one]
+        if _without_folders(self.options) != _without_folders(other.options):
+            names.append("the entry's options")
+        return names
+
+    def differs_from(self, other: Program) -> bool:
+        """Return whether the program is known to have changed."""
+        return bool(self.changes_from(other))
 
 
 class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
@@ -156,7 +162,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     problems: dict[str, str] = {}
     """Signature -> why its reproducer gave no result."""
     doubts: int = 0
-    """How many runs have failed only in a try that Reprise may have disturbed."""
+    """How many runs had a cause only in a try that Reprise may have disturbed."""
 
 
 def digest(value: object) -> str:

@@ -54,8 +54,11 @@ def test_only_a_change_of_the_program_fixes_a_cause(tmp_path, require, user) -> 
     assert missed["state"] == "open"
     compared = "files (migrations/001, shop/api.py, system.py); packages (billing 1.4, server)"
     assert f"Compared, and unchanged: {compared}" in json.dumps(missed)
-    states = {name: after(name, files)["state"] for name, files in FIXES.items()}
-    assert states == dict.fromkeys(FIXES, "fixed")
+    parts = {"module": "shop/api.py", "new file": "migrations/002", "package": "billing 1.4"}
+    for name, files in FIXES.items():
+        cause = after(name, files)
+        assert cause["state"] == "fixed", name
+        assert f"The program has changed ({parts[name]})." in json.dumps(cause)
 
 
 @pytest.mark.parametrize("builder", ["plan", "reprise"])

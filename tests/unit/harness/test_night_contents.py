@@ -62,6 +62,8 @@ def night(root: Path, opened: list[str], *known: Contents, image="", began_ns=0)
         ("app/unused.py", "", ["app/lazy.py", f"{PACKAGE}/b.py"], False),
         (f"{PACKAGE}/__pycache__/b.cpython-311.pyc", "code", [], False),
         ("sql/README.md", "", [], False),
+        ("sql/1~", "", [], False),
+        ("sql/1.orig", "", ["sql/1.orig"], True),
         ("output.txt", "", [], False),
         (".cache/x", "other", [], False),
         ("store/old", "other", [], False),
@@ -72,7 +74,7 @@ def test_only_what_nodes_use_is_a_change(root, name, text, also_opened, is_chang
     before = night(root, OPENED)
     write(root, name, text)
 
-    assert night(root, OPENED + also_opened, before).differs_from(before) is is_change
+    assert bool(night(root, OPENED + also_opened, before).changes_from(before)) is is_change
 
 
 @pytest.mark.parametrize("module", ["tool.py", "tool/__init__.py"])
@@ -82,7 +84,7 @@ def test_a_folder_in_which_python_looks_in_vain_is_no_part_of_the_program(root, 
     before = night(root, [*OPENED, "beside"])
     write(root, "beside/pyproject.toml", "new")
 
-    assert not night(root, [*OPENED, "beside"], before).differs_from(before)
+    assert not night(root, [*OPENED, "beside"], before).changes_from(before)
 
 
 def test_installed_data_is_no_executable_whatever_its_mode(root) -> None:
@@ -113,7 +115,7 @@ def test_tracked_files_stand_for_what_is_not_observed(root, name, is_change) -> 
     write(root, name, "edited")
     subprocess.run(["git", "add", "."], cwd=root, check=True)
 
-    assert night(root, [], before, image="sha256:2").differs_from(before) is is_change
+    assert bool(night(root, [], before, image="sha256:2").changes_from(before)) is is_change
 
 
 def test_a_memory_without_contents_is_compared_as_its_release_did(root) -> None:
@@ -164,9 +166,9 @@ def test_an_image_of_the_plans_build_counts_by_its_sources(root) -> None:
     first = tonight("1", ["1"])
 
     assert tonight("2", ["2"], first) == tonight("2", [], first) == first
-    assert tonight("2", ["2"], first, redis="8").differs_from(first)
+    assert tonight("2", ["2"], first, redis="8").changes_from(first)
     write(root, "app/api.py", "fix")
-    assert tonight("3", ["3"], first).differs_from(first)
+    assert tonight("3", ["3"], first).changes_from(first)
 
 
 def test_an_image_that_a_build_has_only_pulled_is_not_its_own(monkeypatch) -> None:
