@@ -78,6 +78,8 @@ def test_a_disturbed_failure_is_unknown_unless_it_comes_again(
     assert done.returncode == code, done.stdout
     assert ("runs repeated" in done.stdout) == bool(first_try)
     assert ("REPRISE_NO_WATCH=1" in done.stdout) == (code == 2)
+    has_card = '<p class="what">' in (run / "report.html").read_text()
+    assert has_card or code != 2, "the page must say why the verdict is unknown"
     for name in (first_try, "nodes/n1/node.log"):
         assert (run / "disturbed" / name).exists() == bool(first_try)
     is_observed = json.loads((run / "project.json").read_text()).get("is_observed", False)
