@@ -94,6 +94,7 @@ class Clone:
         _git(self.folder, "clean", "--quiet", "-ffdx")
         # Git may be set up to leave pointers, and a program that reads one is not the commit's.
         for name in self._lfs_pointers():
+            # LFS takes a list of patterns, in which these signs would not stand for themselves.
             pattern = "/" + re.sub(r"[,\\\[\] ]", "?", name)
             _git(self.folder, "lfs", "pull", f"--include={pattern}", "--exclude=")
         if missing := self._lfs_pointers():
