@@ -31,6 +31,7 @@ from harness.fault_names import (
 from harness.records.crash_causes import read_cause
 from harness.records.failure_cause import signatures_of
 from harness.records.night_causes import (
+    DOUBT,
     FAILING,
     MARKS_KEPT,
     STATES,
@@ -89,6 +90,8 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     reproducer: Sample
     nights: dict[str, str]
     """The last nights with their marks, oldest first; ``before`` until it was first seen."""
+    is_in_doubt: bool = False
+    """Whether a run of its entry had a cause only in a try that Reprise may have disturbed."""
     planted: str = ""
     accept_lines: tuple[str, ...] = ()
     accept_file: str = ""
@@ -208,6 +211,7 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
         search=cause.search,
         reproducer=cause.reproducer,
         nights=dict(zip(nights, marks, strict=True)),
+        is_in_doubt=cause.problem == DOUBT,
         planted=next((planted_bug(one.bug, one.compat) for one in scenarios), ""),
         accept_lines=tuple(without_covered(lines)) if cause.example.world else lines,
         accept_file=Path(step.accept).name if step and step.accept else file,

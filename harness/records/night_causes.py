@@ -38,7 +38,7 @@ _HITS_OF_A_SHORTER_SEARCH: Final = 5
 """With fewer, its rate does not replace that of longer ones: one lucky seed would make a rare cause
 look frequent, and a few clean runs would then fix it.
 """
-_DOUBT: Final = (
+DOUBT: Final = (
     "a run has failed that Reprise may have disturbed; to be sure, set REPRISE_NO_WATCH=1"
 )
 
@@ -263,7 +263,8 @@ class _EntryNight:
         # A rough signature becomes the first precise one. Any other is a cause of its own.
         sightings = [one for one in sightings if one[0].cause == sightings[0][0].cause]
         problems = [one.problems.get(cause.signature, "") for one in self._observations]
-        problems += [_DOUBT for one in self._observations if one.doubts and not sightings]
+        if any(one.doubts for one in self._observations):
+            problems = [DOUBT]
         mark: Mark
         if sightings:
             cause = self._seen(cause, sightings)

@@ -120,7 +120,7 @@ def test_passing_seeds_do_not_make_up_for_a_disturbed_failure(project) -> None:
 
 
 @pytest.mark.long("variants")
-def test_a_night_with_a_disturbed_failure_fixes_nothing(project) -> None:
+def test_a_night_with_a_disturbed_failure_fixes_nothing_and_does_not_pass(project) -> None:
     """The program has changed, and all other runs are clean. The next night has no such failure."""
     assert night(project, WITHOUT_ROOT)["state"] == "new"
     bill(project, RARE_BUG)
@@ -131,3 +131,8 @@ def test_a_night_with_a_disturbed_failure_fixes_nothing(project) -> None:
     assert "REPRISE_NO_WATCH=1" in json.dumps(doubted)
     assert any(project.glob("store/**/disturbed/results.json"))
     assert night(project, WITHOUT_ROOT)["state"] == "fixed"
+
+    (project / "starts").unlink()  # now it strikes in the reproducer of a fixed cause
+    done = reprise(project, "nightly night.toml")
+    assert done.returncode == 2, done.stdout
+    assert "REPRISE_NO_WATCH=1" in done.stdout
