@@ -1,7 +1,8 @@
 """Measure the first ``./reprise run`` of a fresh clone: ``python3 benchmarks/first_start.py``.
 
 It clones the checkout's HEAD to a temporary folder, and installs with empty caches. With
-``--beside COMMIT`` that commit takes turns with it. CPU time is that of all descendants.
+``--beside COMMIT`` that commit takes turns with it. CPU time is that of all descendants. ``--tests``
+also times the README's second command, ``./reprise test --quick``.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ class Cost(NamedTuple):
         )
 
 
-def first_start(commit: str, folder: Path, *, runs: bool) -> Cost:
+def first_start(commit: str, folder: Path, *, runs: bool, tests: bool) -> Cost:
     """Clone `commit` into `folder`, install, and run the main job, which must pass."""
     clone = folder / "reprise"
     clone_commit(commit, clone)
@@ -53,8 +54,18 @@ def first_start(commit: str, folder: Path, *, runs: bool) -> Cost:
         subprocess.run(["./reprise", "run"], cwd=clone, env=environment, check=True)
     wall_s = time.monotonic() - began_s
     cpu_s = descendants_cpu_s() - before_cpu_s
-    kibibytes = int(subprocess.check_output(["du", "-sk", clone / ".venv"]).split()[0])
-    return Cost(cpu_s, installing_cpu_s, wall_s, kibibytes * 1024 / 1e6)
+    cost = Cost(cpu_s, installing_cpu_s, wall_s, megabytes_of(clone))
+    for turn in ("first", "second") if tests else ():
+        began_s = time.monotonic()
+        subprocess.run(["./reprise", "test", "--quick"], cwd=clone, env=environment, check=True)
+        took = f"{time.monotonic() - began_s:.0f} s; .venv has {megabytes_of(clone):.0f} MB"
+        print(f"-> {commit}, quick tests, {turn} time: {took}", flush=True)
+    return cost
+
+
+def megabytes_of(clone: Path) -> float:
+    """Return the size of the environment of `clone`."""
+    return int(subprocess.check_output(["du", "-sk", clone / ".venv"]).split()[0]) * 1024 / 1e6
 
 
 def descendants_cpu_s() -> float:
@@ -72,6 +83,7 @@ def main() -> None:
     parser.add_argument("--beside", metavar="COMMIT", help="compare with this commit")
     parser.add_argument("--times", type=int, default=3, help="clones of each commit (default: 3)")
     parser.add_argument("--no-run", action="store_true", help="only install")
+    parser.add_argument("--tests", action="store_true", help="then run the quick tests twice")
     options = parser.parse_args()
     if sys.platform == "linux":  # or the time of orphans would be lost
         ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
@@ -85,7 +97,8 @@ def main() -> None:
     for _ in range(options.times):
         for commit, measured in costs.items():
             with tempfile.TemporaryDirectory() as folder:
-                measured.append(first_start(commit, Path(folder), runs=not options.no_run))
+                runs, tests = not options.no_run, options.tests
+                measured.append(first_start(commit, Path(folder), runs=runs, tests=tests))
             print(f"-> {commit}: {measured[-1]}\n", flush=True)
     medians = {commit: Cost(*map(median, zip(*costs[commit], strict=True))) for commit in costs}
     for commit, cost in medians.items():

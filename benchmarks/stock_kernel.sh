@@ -57,11 +57,13 @@ make_disk_of_debian() {
     unpack "$root" --arch="$arch" --include="${packages[*]}"
     version=$(ls "$root/lib/modules")
     depmod -b "$root" "$version"
+    # No case needs these two clients, which lack a wheel for some guest.
+    grep -vE '^(asynctnt|pysyncobj)==' "$checkout/requirements.lock" >"$scratch/requirements.txt"
     "$checkout/.venv/bin/python" -m pip install --quiet --only-binary :all: --no-compile \
         --target "$root/usr/local/lib/python3.11/dist-packages" --python-version 3.11 \
         --platform "manylinux_2_28_$machine" --platform "manylinux2014_$machine" \
-        -c "$checkout/requirements-dev.lock" -r "$checkout/requirements.lock" \
-        dnspython pyyaml hypothesis pytest pytest-timeout pytest-xdist
+        -c "$checkout/requirements-dev.lock" -r "$scratch/requirements.txt" \
+        hypothesis pytest pytest-timeout pytest-xdist
     /usr/bin/python3.11 -m compileall -qq -x /tests/ -s "$root" -p / "$root"/usr/{,local/}lib/python3.11
     mkdir -p "$root"/{proc,sys,dev,run,root,opt}
     mke2fs -q -t ext4 -d "$root" "$scratch/base/disk" 4G

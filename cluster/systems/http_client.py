@@ -53,7 +53,7 @@ class HttpClient:
         timeout_s: float = 60.0,
     ) -> None:
         """The system's timeouts end an operation; `timeout_s` frees the thread that still waits."""
-        with with_remedy():
+        with with_remedy("httpx"):
             import httpx  # noqa: PLC0415 - an extra, and slow to import
 
         self._life_of_node = getattr(node, "_life", None)

@@ -11,6 +11,7 @@ from pathlib import Path
 
 CONTROL_FILE = Path(sys.prefix, "control-command")
 """In the control container: the words that start it. A file, since checkers read no variables."""
+_REMEDY = "; to install a package: "
 
 
 def installing_here(command: str) -> str:
@@ -34,13 +35,17 @@ def install_command(requirement: str) -> str:
 
 
 @contextmanager
-def with_remedy() -> Iterator[None]:
-    """Add the command that installs a missing library to the ModuleNotFoundError that names it."""
+def with_remedy(package: str = "PACKAGE") -> Iterator[None]:
+    """Add to a ModuleNotFoundError how packages are installed where Reprise runs.
+
+    The name of a module does not tell its package: ``yaml`` comes from ``pyyaml``, and a stranger
+    may own the package ``yaml``. So only a caller that knows the `package` gives it.
+    """
     try:
         yield
     except ModuleNotFoundError as error:
         library = (error.name or "").partition(".")[0]
-        if library and find_spec(library) is None:
-            remedy = f"; if it is a library, install it: {install_command(library)}"
-            error.msg = error.msg.removesuffix(remedy) + remedy  # blocks may be nested
+        # Blocks may be nested.
+        if library and find_spec(library) is None and _REMEDY not in error.msg:
+            error.msg += _REMEDY + install_command(package)
         raise

@@ -183,7 +183,7 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
     from commands.campaign.extras import fetch_compiler
     from commands.cli.check_file import check, model_for, print_check, result_line
     from commands.cli.error_handling import save_traceback
-    from harness.checkers.linearizable.compiled import on_compilation, provide_compiler
+    from harness.checkers.linearizable.compiled import on_compilation, providing_compiler
     from harness.history.shown import short_lines
     from harness.history.values import plain
 
@@ -191,14 +191,13 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
     if files.count(STANDARD_INPUT) > 1:
         raise UserMistake("standard input can be read only once: give - one time")
     model_for(options)
-    provide_compiler(fetch_compiler)
     if not quiet:
         on_compilation(_print_compiling)
     all_results: list[CheckResult] = []
     worst = Exit.VALID
     for path in files:
         try:
-            with _regular_file(path) as file:
+            with providing_compiler(fetch_compiler), _regular_file(path) as file:
                 checked = check(file, options)
         except Exception as error:
             if len(files) == 1:

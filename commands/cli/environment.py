@@ -3,8 +3,8 @@
 The script starts this file with the machine's own Python (3.11 or newer) before anything is
 installed, so it may import the standard library only. Packages are installed beside the
 environment, into a copy of it made of hard links, which is renamed when it is complete: a start
-that is killed at any moment leaves the old environment, or none. Nothing is removed, and nothing is
-installed elsewhere.
+that is killed at any moment leaves the old environment, or none. A package that the user has
+installed keeps its version, unless another needs a different one. Nothing is installed elsewhere.
 """
 
 from __future__ import annotations
@@ -12,7 +12,6 @@ from __future__ import annotations
 import fcntl
 import os
 import re
-import runpy
 import shutil
 import subprocess
 import sys
@@ -34,18 +33,10 @@ _USUAL_IMPORTS = (
 """Compiles the small part of the libraries that commands load."""
 _FOR_USERS, _FOR_TESTS = "requirements.lock", "requirements-dev.lock"
 _VERSIONS = f"versions-from-{_FOR_TESTS}"
-"""In the environment: the lock that gave optional libraries their versions."""
-_OPTIONAL_LIBRARIES = "cluster/systems/optional_libraries.py"
-_FINDER = (
-    "import sys; sys.meta_path.insert(0, type('OptionalLibraries', (), {{'find_spec': "
-    "lambda name, *_, **__: __import__('reprise_libraries').before_import(name) "
-    "if name in {missing} else None}}))\n"
-)
-"""A line of ``reprise.pth``. It imports nothing at the start of Python: for a simulated node, one
-more file to open would change every stored run.
-"""
-_OFFLINE = re.compile(r"(?i)retrying|connection|network|from versions: none|failed to fetch")
-"""What pip and uv say if they reach no index."""
+"""In the environment: the lock that gave fetched libraries their versions."""
+_SWITCH = "REPRISE_NO_FETCH"
+_TRIES_MAX = 3
+_REASON_CHARACTERS_MAX = 600
 _MIRROR = re.compile(
     r"(?i)\s*(\[\[index]]|((extra.|default.|no.)?index(.url)?|find.links|proxy)\s*[=:])"
 )
@@ -55,14 +46,14 @@ _FOLDER = "import sysconfig; print(sysconfig.get_path('purelib'))"
 
 
 class _Failed(Exception):
-    """The environment cannot be built; the text is what the program said that failed."""
+    """The environment cannot be built; the text is the reason, as the installer gave it."""
 
 
 def make(root: Path, lock: Path, libraries: Sequence[str] = ()) -> None:
     """Install `lock` and `libraries` into the environment, unless another start has just
     done so.
     """
-    place, old, new = root / ".venv", root / ".venv.old", root / ".venv.new"
+    place, old = root / ".venv", root / ".venv.old"
     with _only_one(root):
         if old.exists() and not place.exists():  # killed between the two renames
             old.rename(place)
@@ -70,22 +61,45 @@ def make(root: Path, lock: Path, libraries: Sequence[str] = ()) -> None:
             return
         if _stamp(place, root / _FOR_TESTS).exists():
             lock = root / _FOR_TESTS
-        for left in root.glob(".venv.*"):
-            _remove(left)
-        try:
-            if not os.access(place / "bin" / "python", os.X_OK):
-                _say(f"installing the packages of {lock.name} into .venv (once)")
-                _create(new, lock)
-            else:
-                shutil.copytree(place, new, symlinks=True, copy_function=_link)
-                _update(new, lock, libraries)
-            _complete(new, place, lock)
-            if place.exists():
-                place.rename(old)
-            new.rename(place)
-        finally:
-            _remove(new)
-        _remove(old)
+        if _has_python(place):
+            _connect(place)  # first, since an old reprise.pth can break the installer
+        for _ in range(_TRIES_MAX):
+            for left in root.glob(".venv.*"):
+                _remove(left)
+            try:
+                if _replace(place, lock, libraries):
+                    return
+            finally:
+                _remove(root / ".venv.new")
+        raise _Failed("another program keeps changing .venv; start again when it has ended")
+
+
+def _replace(place: Path, lock: Path, libraries: Sequence[str]) -> bool:
+    """Build a new environment, and put it in `place`. Return False instead if something was
+    installed there meanwhile, which the new one would lack.
+    """
+    old, new = place.with_name(".venv.old"), place.with_name(".venv.new")
+    files, versions = _files(place), _versions(place)
+    if _has_python(place):
+        shutil.copytree(place, new, symlinks=True, copy_function=_link)
+        _update(new, lock, libraries)
+    else:
+        _create(new, lock)
+    _complete(new, place, lock)
+    if _files(place) != files:
+        return False
+    if place.exists():
+        place.rename(old)
+    new.rename(place)
+    _remove(old)
+    changes = [
+        f"{name} from {versions[name]} to {version}"
+        for name, version in sorted(_versions(place).items())
+        if versions.get(name, version) != version
+    ]
+    if changes:
+        _say(f"had to change {', '.join(changes)} in .venv")
+    return True
 
 
 @contextmanager
@@ -107,9 +121,14 @@ def _stamp(place: Path, lock: Path) -> Path:
     return place / f"made-from-{lock.name}"
 
 
+def _has_python(place: Path) -> bool:
+    return os.access(place / "bin" / "python", os.X_OK)
+
+
 def _is_current(place: Path, lock: Path) -> bool:
-    copies = {_stamp(place, lock): lock, place / _VERSIONS: lock.with_name(_FOR_TESTS)}
-    return os.access(place / "bin" / "python", os.X_OK) and all(
+    copies = {_stamp(place, needed): needed for needed in (lock, lock.with_name(_FOR_USERS))}
+    copies[place / _VERSIONS] = lock.with_name(_FOR_TESTS)
+    return _has_python(place) and all(
         copy.is_file() and copy.read_bytes() == original.read_bytes()
         for copy, original in copies.items()
     )
@@ -117,6 +136,16 @@ def _is_current(place: Path, lock: Path) -> bool:
 
 def _pins(lock: Path) -> list[str]:
     return [line for line in lock.read_text().splitlines() if line and not line.startswith("#")]
+
+
+def _name(pin: str) -> str:
+    return pin.partition("==")[0]
+
+
+def _files(place: Path) -> set[Path]:
+    """Return what is installed, without the bytecode that any running Python may add."""
+    paths = place.glob("lib/*/site-packages/**/*")
+    return {path for path in paths if "__pycache__" not in path.parts}
 
 
 def _versions(place: Path) -> dict[str, str]:
@@ -133,10 +162,10 @@ def _outdated(place: Path, lock: Path) -> list[str]:
     return [name for name, version in _versions(place).items() if f"{name}=={version}" in replaced]
 
 
-def _has_installed(place: Path, lock: Path) -> bool:
-    """Return whether the locks that made the environment hold every line of `lock`."""
+def _new_pins(place: Path, lock: Path) -> list[str]:
+    """Return the lines of `lock` that the locks which made the environment do not have."""
     had = {pin for stamp in place.glob("made-from-*") for pin in _pins(stamp)}
-    return all(had & {pin, pin.partition(" ;")[0]} for pin in _pins(lock))
+    return [pin for pin in _pins(lock) if had.isdisjoint({pin, pin.partition(" ;")[0]})]
 
 
 def _link(source: str, target: str) -> None:
@@ -185,26 +214,45 @@ def _has_mirror(installer: str, files: Sequence[str]) -> bool:
 
 def _create(new: Path, lock: Path) -> None:
     """Make an environment with the packages of `lock`."""
+    _announce(f"installing the packages of {lock.name} into .venv (once)")
     # The file behind links such as python3: when that link means another version one day, this one
     # is still right, or gone, which the script notices.
     base = os.path.realpath(getattr(sys, "_base_executable", sys.executable))
     wheels = _wheels_of_pip()
     if uv := _uv():
-        _run(uv, "venv", "--quiet", "--python", base, str(new))
+        _run_uv(uv, "venv", "--quiet", "--python", base, str(new))
     else:
         _run(base, "-I", "-m", "venv", *(["--without-pip"] if wheels else []), str(new))
     # Users add their own libraries with pip. A lock is complete, so nothing has to be resolved.
-    _add(new, "--no-deps", *([] if uv else wheels[:1]), "-r", str(lock))
+    _add(new, "--no-deps", *wheels[:1], "-r", str(lock))
 
 
 def _update(new: Path, lock: Path, libraries: Sequence[str]) -> None:
-    """Add `libraries` and what is new in `lock`, and keep all at their locked versions."""
+    """Add `libraries` and what is new in `lock`, at their locked versions.
+
+    The installer hears nothing of a package that is there, unless an earlier lock gave it its
+    version. It then keeps the package, or changes it only because a new one needs that.
+    """
     versions = lock.with_name(_FOR_TESTS)
     outdated = _outdated(new, versions)
-    pins = [pin for pin in _pins(versions) if pin.partition("==")[0] in outdated]
-    if libraries or pins or not _has_installed(new, lock):
-        _say(f"adding the packages of {lock.name} to .venv (once)")
-        _add(new, "-c", str(versions), *libraries, *pins, "-r", str(lock))
+    kept = _versions(new).keys() - outdated
+    open_pins = [pin for pin in _pins(versions) if _name(pin) not in kept]
+    wanted = [pin for pin in open_pins if _name(pin) in outdated]
+    wanted += [pin for pin in _new_pins(new, lock) if _name(pin) not in {*kept, *outdated}]
+    if wanted:
+        _announce(f"adding the packages of {lock.name} to .venv (once)")
+    if wanted or libraries:
+        with tempfile.TemporaryDirectory() as folder:
+            constraints = Path(folder, "constraints.txt")
+            constraints.write_text("\n".join(open_pins))
+            _add(new, "-c", str(constraints), *libraries, *wanted)
+
+
+def _announce(installation: str) -> None:
+    """Say what is about to be fetched. Raises _Failed if the user has forbidden that."""
+    if os.environ.get(_SWITCH):
+        raise _Failed(f"{_SWITCH} forbids it; unset it for one start")
+    _say(installation)
 
 
 def _add(new: Path, *wanted: str) -> None:
@@ -212,7 +260,7 @@ def _add(new: Path, *wanted: str) -> None:
     python = str(new / "bin" / "python")
     _run(python, "-I", "-c", _IS_OURS, str(new))
     if uv := _uv():
-        _run(uv, "pip", "install", "--quiet", "--python", python, *wanted)
+        _run_uv(uv, "pip", "install", "--quiet", "--python", python, *wanted)
         return
     options = ("--disable-pip-version-check", "--require-virtualenv", "--quiet")
     arguments = (*options, "install", "--no-compile", *wanted)
@@ -230,8 +278,7 @@ def _add(new: Path, *wanted: str) -> None:
 def _complete(new: Path, place: Path, lock: Path) -> None:
     """Connect the environment `new` with the checkout, and make it ready to work in `place`."""
     root, python = new.parent, str(new / "bin" / "python")
-    packages = Path(_run(python, "-I", "-c", _FOLDER).strip())
-    _connect(packages, root)
+    packages = _connect(new)
     _run(python, "-I", "-c", _USUAL_IMPORTS, check=False)
     sources = [root / name for name in _PACKAGES]
     before = place / packages.relative_to(new)
@@ -250,20 +297,19 @@ def _complete(new: Path, place: Path, lock: Path) -> None:
     _write(new / _VERSIONS, (root / _FOR_TESTS).read_bytes().decode())
 
 
-def _connect(packages: Path, root: Path) -> None:
-    """Let Python find the checkout and fetch what is missing, and pytest find the plug-in."""
+def _connect(place: Path) -> Path:
+    """Let the Python in `place` find the checkout, and pytest the plug-in. Return the folder of
+    its packages.
+    """
+    packages = Path(_run(str(place / "bin" / "python"), "-I", "-c", _FOLDER).strip())
     # Relative, so that a checkout that is moved or copied takes its environment along.
-    checkout = os.path.relpath(root, packages)
-    present = {path.stem for path in packages.iterdir()}
-    missing = sorted(runpy.run_path(str(root / _OPTIONAL_LIBRARIES))["LIBRARIES"].keys() - present)
-    finder = _FINDER.format(missing=missing) if missing else ""
-    _write(packages / "reprise.pth", f"{checkout}\n{finder}")
-    link = packages / "reprise_libraries.py"  # a user's program may have its own package `cluster`
-    link.unlink(missing_ok=True)
-    link.symlink_to(f"{checkout}/{_OPTIONAL_LIBRARIES}")
+    _write(packages / "reprise.pth", f"{os.path.relpath(place.parent, packages)}\n")
+    # The import hook of an environment that an earlier release has made.
+    (packages / "reprise_libraries.py").unlink(missing_ok=True)
     about = packages / "reprise_checkout-0.dist-info"
     _write(about / "METADATA", "Metadata-Version: 2.1\nName: reprise-checkout\nVersion: 0\n")
     _write(about / "entry_points.txt", "[pytest11]\nreprise_pytest = reprise_pytest\n")
+    return packages
 
 
 def _compile(new: Path, *folders: Path) -> None:
@@ -275,21 +321,35 @@ def _compile(new: Path, *folders: Path) -> None:
 
 
 def _write(path: Path, text: str) -> None:
-    """Write a new file: the old one may be a hard link."""
+    """Replace a file in one step: the old one may be a hard link, or in use."""
     path.parent.mkdir(exist_ok=True)
-    path.unlink(missing_ok=True)
-    path.write_bytes(text.encode())
+    draft = path.with_name(f"{path.name}.new")
+    draft.write_bytes(text.encode())
+    draft.replace(path)
 
 
-def _run(*command: str, check: bool = True) -> str:
+def _run_uv(*command: str) -> None:
+    """Run uv outside any project: it would obey one in the current folder, or above it."""
+    _run(*command, folder="/")
+
+
+def _run(*command: str, check: bool = True, folder: str | None = None) -> str:
     """Run a program of the installation and return its output. Raises _Failed."""
     environment = {name: value for name, value in os.environ.items() if name not in _ELSEWHERE}
     done = subprocess.run(
-        command, env=environment, capture_output=True, errors="replace", check=False
+        command, cwd=folder, env=environment, capture_output=True, errors="replace", check=False
     )
     if check and done.returncode != 0:
-        raise _Failed(done.stderr)
+        raise _Failed(_reason(done.stderr) or f"{command[0]} exited with {done.returncode}")
     return done.stdout
+
+
+def _reason(errors: str) -> str:
+    """Return the `errors` of an installer, in one line if they are short enough for that."""
+    # pip repeats a warning for each retry, and only that says what is wrong with the network.
+    last_retry = errors.rfind("WARNING: Retrying")
+    line = " ".join(errors[max(last_retry, 0) :].split())
+    return line if len(line) <= _REASON_CHARACTERS_MAX else f"\n{errors.rstrip()}"
 
 
 def _remove(path: Path) -> None:
@@ -303,26 +363,19 @@ def _say(text: str) -> None:
     print(f"reprise: {text}", file=sys.stderr, flush=True)  # noqa: T201 - rich is not installed yet
 
 
-def _advice(errors: str) -> str:
-    """Return what to do about the `errors` of an installer; print them if only they can tell."""
-    if _OFFLINE.search(errors) and "certificate" not in errors.lower():
-        return "no index of packages can be reached: check the network, and start again"
-    sys.stderr.write(errors)
-    return "the reason stands above"
-
-
 def _main(root: Path, lock: Path, libraries: Sequence[str]) -> int:
     try:
         make(root, lock, libraries)
     except _Failed as failure:
-        _say(f"could not install {lock.name}; {_advice(str(failure))}")
-        return 254
+        problem = f"could not install {', '.join(libraries) or lock.name}: {failure}"
     except OSError as error:
-        _say(f"cannot make {root / '.venv'}: {error.strerror or error}")
-        return 254
+        problem = f"cannot make {root / '.venv'}: {error.strerror or error}"
     except KeyboardInterrupt:
         return 130
-    return 0
+    else:
+        return 0
+    _say(problem)
+    return 254
 
 
 if __name__ == "__main__":

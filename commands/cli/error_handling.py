@@ -155,11 +155,8 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
     except MemoryError:
         return _fail("not enough memory", Exit.INTERNAL)
     except Exception as error:  # noqa: BLE001 - every other exception is a defect, of a user's file or of Reprise
-        from cluster.systems.optional_libraries import is_failed_fetch
         from harness.user_files import mistake_in_file
 
-        if is_failed_fetch(error):
-            return _fail(str(error), Exit.MISTAKE)
         if isinstance(error.__cause__, KeyboardInterrupt):  # it fell into the making of a class
             return _fail("interrupted", Exit.INTERRUPTED)
         if word := _word_that_is_not_utf8(error):

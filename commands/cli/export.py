@@ -6,10 +6,10 @@ from pathlib import Path
 
 import click
 
-from commands.campaign.extras import require
 from commands.cli.find_run import find_run_path
 from commands.cli.help_page import Command
 from harness.errors import UserMistake
+from harness.fetching import require
 
 
 @click.command(name="export", cls=Command, example="export store/latest --to csv")
@@ -39,7 +39,7 @@ def command(run: Path, kind: str | None, out: Path | None) -> int:
     loaded = load(find_run_path(run))
     try:
         if kind != "csv":
-            require("pyarrow", "analysis", "Parquet")
+            require("pyarrow", extra="analysis", purpose="Parquet")
     except UserMistake as lacking:
         if kind:
             raise

@@ -2,13 +2,12 @@
 
 import click
 
-from commands.campaign.extras import require
 from commands.cli.help_page import Command
+from harness.fetching import require
 
 
 @click.command(name="fetch", cls=Command, example="fetch")
 def command() -> None:
     """Install every library that some command needs, and the tools of the tests."""
-    for library in ("aiormq", "distributed", "numba", "pyarrow"):
-        require(library, "all", "work without a network")
+    require("distributed", "numba", "pyarrow", extra="all", purpose="work without a network")
     click.echo("nothing is left to fetch")

@@ -213,9 +213,19 @@ def read_text(path: Path) -> str:
     return read_toml_text(path)
 
 
+def _with_dask(_context: click.Context, _option: click.Parameter, scheduler: str) -> str:
+    """Get dask now. Later a budget is running, and a run without root has no network."""
+    if scheduler:
+        from harness.fetching import require
+
+        require("distributed", extra="distributed", purpose="--scheduler")
+    return scheduler
+
+
 scheduler_option: Final = click.option(
     "--scheduler",
     default="",
+    callback=_with_dask,
     metavar="ADDRESS",
     help="Run seeds on the workers of this dask scheduler, such as tcp://10.0.0.1:8786; "
     "or 'local' to "

@@ -130,7 +130,7 @@ def check(history: str | Path, model: str, **options: Any) -> Verdict:
     """
     from commands.cli.check_file import SETTINGS, CheckOptions
     from commands.cli.check_file import check as check_file
-    from harness.checkers.linearizable.compiled import provide_compiler
+    from harness.checkers.linearizable.compiled import providing_compiler
 
     if not isinstance(history, str | os.PathLike):
         raise UserMistake(f"history: give the path of a file, not {type(history).__name__}")
@@ -138,8 +138,8 @@ def check(history: str | Path, model: str, **options: Any) -> Verdict:
     for name in options:
         if name not in allowed:
             raise UserMistake(f"check has no option {name!r}; {allowed_names(name, allowed)}")
-    provide_compiler(fetch_compiler)
     given = {setting: options.pop(name) for name, setting in SETTINGS.items() if name in options}
     options["settings"] = {**options.get("settings", {}), **given}
-    results = check_file(Path(history), CheckOptions(model=model, **options)).results
+    with providing_compiler(fetch_compiler):
+        results = check_file(Path(history), CheckOptions(model=model, **options)).results
     return Verdict(valid=results.valid, facts=results.facts, evidence=results.evidence)

@@ -18,10 +18,11 @@ def command(path: Path) -> int:
     Draw latency-raw.png, latency-quantiles.png and rate.png beside it. If PATH is a store, write an
     index of its runs.
     """
-    from commands.campaign.extras import fetch_plotting
+    from harness.errors import UserMistake
     from harness.store import Store, open_run
     from reports.index_page import write_index
     from reports.loading import write_report
+    from reports.results.run_data import load, needs_analysis
 
     path = find_run_path(path)
     store = Store(path)
@@ -30,9 +31,12 @@ def command(path: Path) -> int:
         return 0
     run = open_run(path)
     write_report(run)
-    if fetch_plotting():
+    try:
+        needs_analysis()
+    except UserMistake as lacking:
+        click.echo(f"reprise: drawing no PNG files: {lacking}", err=True)
+    else:
         from reports.results.plots import write_plots
-        from reports.results.run_data import load
 
         write_plots(load(run.path))
     click.echo(str(run.report))

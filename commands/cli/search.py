@@ -14,7 +14,6 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from cluster.systems.optional_libraries import fetching_s
 from commands.campaign.run.timestamps import start_time_now
 from commands.campaign.subjects.known_names import known_in
 from commands.cli.accepting import write_accepted
@@ -180,7 +179,7 @@ def command(
             stop_at_first=not keep_going,
             mode=mode,
             progress=lambda done, failed: count(done, f"{failed} not valid" if failed else ""),
-            memory=SearchState((), time.monotonic() - began_s - fetching_s(), ignore),
+            memory=SearchState((), time.monotonic() - began_s, ignore),
             scheduler=scheduler,
             say=bar.say,
         )

@@ -27,9 +27,9 @@ def command(store: Path, port: int) -> int:
 
     Nothing is changed, and other machines cannot connect.
     """
-    from commands.campaign.extras import require
+    from harness.fetching import require
 
-    require("flask", "analysis", "serve")
+    require("flask", extra="analysis", purpose="serve")
     if not store.is_dir():
         raise UserMistake(f"{store}: there is no such store")
     from reports.site.server import make_server

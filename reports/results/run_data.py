@@ -15,11 +15,10 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from cluster.systems.missing_library import install_command
-from cluster.systems.optional_libraries import fetch
 from cluster.trace import Event
 from harness.checkers.checker import UNKNOWN, Valid
 from harness.errors import UserMistake
+from harness.fetching import require
 from harness.history.columns import Events
 from harness.history.operation import Operation
 from harness.records.failure_cause import signatures_of
@@ -176,13 +175,5 @@ def load(run: str | Path = "store/latest") -> Result:
 
 
 def needs_analysis() -> None:
-    """Raise UserMistake if the extra ``analysis`` is not installed."""
-    from importlib.util import find_spec  # noqa: PLC0415 - only needed here
-
-    fetch(["matplotlib", "pandas"], "the analysis of runs")
-    missing = [name for name in ("pandas", "matplotlib") if find_spec(name) is None]
-    if missing:
-        raise UserMistake(
-            f"{', '.join(missing)} is not installed; install the extra: "
-            f"{install_command('reprise-harness[analysis]')}"
-        )
+    """Get the libraries of frames and plots. Raises UserMistake with what to do."""
+    require("matplotlib", "pandas", extra="analysis", purpose="the analysis of runs")

@@ -27,6 +27,7 @@ SCRIPT = Path(__file__).parents[2] / "reprise"
 
 UV = f"""#!/bin/sh
 echo "$@" >>"$INSTALLER_LOG"
+pwd >"$INSTALLER_LOG.folder"
 [ -z "${{INSTALLER_FAILS-}}" ] || {{ echo "$INSTALLER_FAILS" >&2; exit 7; }}
 [ "$1" != pip ] || sleep "${{INSTALLER_SLEEPS-0}}"
 if [ "$1" = venv ]; then
@@ -57,9 +58,13 @@ class Checkout:
         (cli.parent / "__init__.py").touch()
         (cli / "__init__.py").touch()
         shutil.copy(SCRIPT.parent / "commands" / "cli" / "environment.py", cli)
-        systems = self.root / "cluster" / "systems"
-        systems.mkdir(parents=True)
-        shutil.copy(SCRIPT.parent / "cluster" / "systems" / "optional_libraries.py", systems)
+        for file in (
+            "harness/fetching.py",
+            "harness/errors.py",
+            "cluster/systems/missing_library.py",
+        ):
+            (self.root / file).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(SCRIPT.parent / file, self.root / file)
         shutil.copy(SCRIPT, self.root / "reprise")
         for lock in ("requirements.lock", "requirements-dev.lock"):
             (self.root / lock).write_text(f"# {lock}\n{lock.removesuffix('.lock')}==1\n")
@@ -111,6 +116,17 @@ class Checkout:
         return self.log.read_text().splitlines() if self.log.exists() else []
 
 
+def write_wheel(folder: Path, name: str, version: int, needs: str = "") -> None:
+    """Write a package whose module `name` has its `VERSION`."""
+    about = f"{name}-{version}.dist-info"
+    metadata = f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n"
+    with zipfile.ZipFile(folder / f"{name}-{version}-py3-none-any.whl", "w") as wheel:
+        wheel.writestr(f"{name}.py", f"VERSION = {version}")
+        wheel.writestr(f"{about}/METADATA", metadata + (needs and f"Requires-Dist: {needs}\n"))
+        wheel.writestr(f"{about}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true")
+        wheel.writestr(f"{about}/RECORD", f"{name}.py,,\n{about}/METADATA,,\n{about}/WHEEL,,\n")
+
+
 @pytest.fixture
 def checkout(tmp_path: Path) -> Checkout:
     """A fresh one."""
@@ -152,9 +168,10 @@ def test_changed_lock_installs_again(checkout: Checkout) -> None:
     for lock in ("requirements.lock", "requirements-dev.lock"):
         (checkout.root / lock).write_text("click==10\n")
     checkout.run()
-    locks = [line.split("/")[-1] for line in checkout.installed() if line.startswith("pip")]
+    wanted = [line.split()[-1] for line in checkout.installed()[2:]]
 
-    assert locks == ["requirements.lock", "requirements.lock", *["requirements-dev.lock"] * 2]
+    assert wanted == ["click==9", "requirements-dev==1", "click==10"]
+    assert (checkout.root / ".venv/made-from-requirements-dev.lock").read_text() == "click==10\n"
 
 
 def test_tests_have_tools_of_their_own(checkout: Checkout) -> None:
@@ -162,10 +179,9 @@ def test_tests_have_tools_of_their_own(checkout: Checkout) -> None:
     checkout.run("--version")
     checkout.run("test")
 
-    assert [line.split("/")[-1] for line in checkout.installed() if line.startswith("pip")] == [
-        "requirements.lock",
-        "requirements-dev.lock",
-    ]
+    first, second = checkout.installed()[1:]
+    assert first.endswith("/requirements.lock")
+    assert second.endswith(" requirements-dev==1")
 
 
 def test_help_installs_nothing_more(checkout: Checkout) -> None:
@@ -233,11 +249,7 @@ def test_a_mirror_that_only_pip_knows_is_used(
     """It is at the first start, from pip's file, and for an addition, from pip's variable."""
     (tmp_path / "mirror" / "mine").mkdir(parents=True)
     (tmp_path / "mirror/mine/index.html").write_text('<a href="mine-1-py3-none-any.whl">1</a>')
-    with zipfile.ZipFile(tmp_path / "mirror/mine/mine-1-py3-none-any.whl", "w") as wheel:
-        wheel.writestr("mine.py", "")
-        wheel.writestr("mine-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: mine\nVersion: 1")
-        wheel.writestr("mine-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true")
-        wheel.writestr("mine-1.dist-info/RECORD", "")
+    write_wheel(tmp_path / "mirror/mine", "mine", 1)
     mirror = (tmp_path / "mirror").as_uri()
     (tmp_path / "pip.conf").write_text(f"[global]\nindex-url = {mirror}\n")
     setting = {"PIP_CONFIG_FILE": str(tmp_path / "pip.conf")}
@@ -251,14 +263,20 @@ def test_a_mirror_that_only_pip_knows_is_used(
     assert len(checkout.installed()) == (2 if made_by_uv else 0)
 
 
-INSTALLS_FLASK = f"""case "$*" in *" flask "*)
+INSTALLS_FLASK = f"""case "$*" in *" flask"*)
     cd "${{5%/bin/python}}"/lib/*/site-packages
     {shutil.which("mkdir")} flask flask-1.dist-info
     echo "print('loaded')" >flask/__init__.py
     : >flask/__main__.py
 esac
 """
-FETCHING = "reprise: fetching flask for this program (once)\n"
+FETCHING = "reprise: fetching flask for a test (once)\n"
+
+
+def needing(library: str) -> tuple[str, str]:
+    """The arguments of a Python that asks for `library` as our own code does, and imports it."""
+    asking = f"require('{library}', extra='all', purpose='a test')"
+    return "-c", f"from harness.fetching import require; {asking}; import {library}"
 
 
 @pytest.fixture
@@ -270,43 +288,100 @@ def light(checkout: Checkout) -> Checkout:
     return checkout
 
 
-@pytest.mark.parametrize(
-    "words",
-    [
-        ("-c", "import flask"),
-        ("-c", "import importlib; importlib.import_module('flask')"),
-        ("-m", "flask", "run"),
-    ],
-)
-def test_a_library_is_fetched_at_its_first_import(light: Checkout, words: tuple[str, ...]) -> None:
-    """It gets its locked version, and a folder of its name is not taken for it."""
+def test_a_library_is_fetched_once_before_the_work_that_needs_it(light: Checkout) -> None:
+    """A folder of its name is not taken for it."""
     (light.root.parent / "flask").mkdir()
 
-    first, second = light.python(*words), light.python(*words)
+    first, second = light.python(*needing("flask")), light.python(*needing("flask"))
 
     assert (first.stdout, first.stderr) == ("loaded\n", FETCHING)
     assert (second.stdout, second.stderr) == ("loaded\n", "")
-    assert f"-c {light.root}/requirements-dev.lock flask -r" in light.installed()[-1]
 
 
-def test_an_optional_import_of_a_library_fetches_nothing(light: Checkout) -> None:
-    """Nor does the question whether a library is there."""
+def test_an_import_of_the_user_fetches_nothing(light: Checkout) -> None:
+    """It gives Python's ordinary error."""
+    asked = light.installed()
+
+    errors = light.python("-c", "import flask").stderr
+
+    assert errors.endswith("ModuleNotFoundError: No module named 'flask'\n")
+    assert light.installed() == asked
+
+
+def test_a_fetch_that_fails_quotes_the_installer(light: Checkout) -> None:
+    """It does not blame the network."""
+    errors = light.python(*needing("flask"), INSTALLER_FAILS="error: no\n  space").stderr
+
+    assert errors.endswith("UserMistake: could not install flask: error: no space\n")
+
+
+def test_one_switch_forbids_all_fetching(checkout: Checkout) -> None:
+    """That is the first start, the tools of the tests and a heavy library."""
+    switch = {"REPRISE_NO_FETCH": "1"}
+    refused = [checkout.run(**switch)]
+    assert checkout.installed() == []
+    checkout.run()
+    asked = checkout.installed()
+
+    refused += [checkout.run("test", **switch), checkout.python(*needing("flask"), **switch)]
+
+    assert all("REPRISE_NO_FETCH forbids" in run.stderr.splitlines()[-1] for run in refused)
+    assert checkout.run(**switch).returncode == 0
+    assert checkout.installed() == asked
+
+
+def test_uv_runs_outside_any_project(checkout: Checkout) -> None:
+    """It would obey the settings of the user's project."""
+    checkout.run()
+
+    assert Path(f"{checkout.log}.folder").read_text() == "/\n"
+
+
+def test_an_import_hook_of_an_earlier_release_is_removed_even_offline(light: Checkout) -> None:
+    """That happens before the installer runs, which the hook would break."""
     (packages,) = light.root.glob(".venv/lib/*/site-packages")
-    (packages / "library.py").write_text("try: import flask\nexcept ImportError: print('without')")
+    path_only = (packages / "reprise.pth").read_text()
+    (packages / "reprise.pth").write_text(f"{path_only}import sys; sys.hooked = True\n")
+    (packages / "reprise_libraries.py").symlink_to("gone")
+    (light.root / "requirements.lock").write_text("httpx==1\n")
 
-    run = light.python("-c", "import library, importlib.util as u; print(u.find_spec('flask'))")
+    assert light.run(INSTALLER_FAILS="offline").returncode == 254
+    assert (packages / "reprise.pth").read_text() == path_only
+    assert not (packages / "reprise_libraries.py").is_symlink()
 
-    assert (run.stdout, run.stderr) == ("without\nNone\n", "")
+
+def test_what_the_user_installs_during_a_fetch_stays(light: Checkout) -> None:
+    """The fetch works on a copy of the environment, so it begins again."""
+    (packages,) = light.root.glob(".venv/lib/*/site-packages")
+    light.program("uv", f"{UV}{INSTALLS_FLASK}: >'{packages}/of_the_user.py'\n")
+
+    assert light.python(*needing("flask")).stdout == "loaded\n"
+    assert (packages / "of_the_user.py").exists()
 
 
-def test_an_import_without_a_network_says_what_to_do(light: Checkout) -> None:
-    """A process waits for the installer only once."""
-    twice = "try: import flask\nexcept ImportError: import flask"
+@pytest.mark.long("installations", gate=["small-1*"])
+@pytest.mark.parametrize(
+    ("needs", "version", "notice"),
+    [("small", 1, ""), ("small>=2", 2, "reprise: had to change small from 1 to 2 in .venv\n")],
+)
+def test_a_version_that_the_user_chose_stays_or_its_change_is_named(
+    checkout: Checkout, tmp_path: Path, needs: str, version: int, notice: str
+) -> None:
+    """The real pip installs. The new library gets its locked version, not the newest."""
+    for package in (("small", 1), ("small", 2), ("heavy", 1, needs), ("heavy", 2)):
+        write_wheel(tmp_path, *package)
+    index = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(tmp_path)}
+    (checkout.programs / "uv").unlink()
+    (checkout.root / "requirements.lock").write_text("small==2\n")
+    (checkout.root / "requirements-dev.lock").write_text("heavy==1\nsmall==2\n")
+    checkout.run(**index)
+    checkout.python("-m", "pip", "install", "small==1", **index)
 
-    errors = light.python("-c", twice, INSTALLER_FAILS="yes").stderr
+    fetched = checkout.python(*needing("heavy"), **index)
 
-    assert errors.count(FETCHING) == 1
-    assert errors.endswith(f"be fetched; with a network, run: '{light.root}/reprise' fetch\n")
+    versions = checkout.python("-c", "import heavy, small; print(heavy.VERSION, small.VERSION)")
+    assert fetched.stderr == f"reprise: fetching heavy for a test (once)\n{notice}"
+    assert versions.stdout == f"1 {version}\n"
 
 
 def test_python_loads_no_file_of_ours_at_its_start(light: Checkout) -> None:
@@ -323,18 +398,18 @@ def test_a_fetched_library_is_compiled_where_python_may_not_keep_bytecode(
     light: Checkout, forbidden: str, compiled: bool
 ) -> None:
     """Each process would compile it again. Elsewhere only what is imported is compiled."""
-    assert light.python("-c", "import flask", PYTHONDONTWRITEBYTECODE=forbidden).returncode == 0
+    assert light.python(*needing("flask"), PYTHONDONTWRITEBYTECODE=forbidden).returncode == 0
     assert any(light.root.glob(".venv/**/flask/*/__main__.*.pyc")) == compiled
 
 
 @pytest.mark.long("installations")
 def test_a_fetched_library_follows_the_lock(light: Checkout) -> None:
     """One that was never fetched stays away."""
-    light.python("-c", "import flask")
+    light.python(*needing("flask"))
     (light.root / "requirements-dev.lock").write_text("flask==2\nhttpx==2\n")
 
     assert light.run().returncode == 0
-    assert "requirements-dev.lock flask==2 -r" in light.installed()[-1]
+    assert light.installed()[-1].endswith("constraints.txt flask==2")
 
 
 def test_a_first_start_without_a_network_says_so_in_one_line(checkout: Checkout) -> None:
@@ -345,7 +420,7 @@ def test_a_first_start_without_a_network_says_so_in_one_line(checkout: Checkout)
 
     _, refusal = run.stderr.splitlines()
     assert run.returncode == 254
-    assert refusal.endswith("check the network, and start again")
+    assert refusal.endswith("No matching distribution found for requirements==1")
 
 
 def test_link_from_elsewhere_finds_its_checkout(checkout: Checkout, tmp_path: Path) -> None:
@@ -470,9 +545,7 @@ def test_failed_installation_is_reported_and_tried_again(checkout: Checkout) -> 
     failed = checkout.run(INSTALLER_FAILS="yes")
 
     assert failed.returncode == 254
-    assert failed.stderr.endswith(
-        "yes\nreprise: could not install requirements.lock; the reason stands above\n"
-    )
+    assert failed.stderr.endswith("\nreprise: could not install requirements.lock: yes\n")
     assert list(checkout.root.glob(".venv*")) == []
     assert checkout.run().returncode == 0
 

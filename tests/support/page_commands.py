@@ -38,7 +38,7 @@ RUN_BY = {
     r" -o (first_)?versions=": "tests/real/test_system_upgrades.py",
     r"reprise bisect ": "tests/real/test_bisect.py",
     r"reprise serve": "tests/unit/reports/test_site.py",
-    r"reprise fetch": "tests/real/test_entry_script.py",
+    r"reprise fetch|-m pip install PACKAGE": "tests/real/test_entry_script.py",
     r"reprise test": ".ci/run",
     r"^git clone |^cd reprise$": "benchmarks/first_start.py",
     r"^pip install 'reprise-harness": "benchmarks/proofs/test_install_with_pip.py",

@@ -23,7 +23,7 @@ from cluster.worlds.hosts.namespaces.opened_files import SWITCH
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.bisect.rules import Runs, is_rate_measured, mark_of, similar_cause
 from commands.campaign.project.copies import copy_in
-from commands.campaign.project.systems import fetch_for_repeats, load_system
+from commands.campaign.project.systems import load_system
 from commands.campaign.repeating.exact_repeats import likeliest_to_fail, results_of_reproducer
 from commands.campaign.repeating.interface import Job
 from commands.campaign.run.cutting_off import give_up_at
@@ -137,7 +137,6 @@ def _repeats(request: Request, folder: Path) -> Generator[Finished | None]:
         prepare=partial(_prepare_world, reach=request.reach),
     )
     scenario = likeliest_to_fail(job, request.cause)
-    fetch_for_repeats(scenario)
     job.prepare(scenario)
     # The run's own seed was chosen because it fails, so it would make the rate look too high.
     seeds = range(scenario.seed + 1, scenario.seed + _SEEDS_MAX)

@@ -13,8 +13,6 @@ from typing import Final
 from cluster.command_name import CALLED, IN_CONTROL_CONTAINER
 from cluster.systems.catalogue import SHIPPED
 from cluster.systems.missing_library import install_command
-from cluster.systems.named_libraries import CLIENTS
-from cluster.systems.optional_libraries import can_fetch, is_installed
 from cluster.worlds.disks.loop_disk import require_loop_disks
 from cluster.worlds.disks.mounted.power_disk import PowerDisk, require_mount
 from cluster.worlds.errors import WorldFailed, WorldMissing
@@ -30,24 +28,15 @@ from cluster.worlds.hosts.ssh.agent_pool import examine
 from cluster.worlds.reference.docker.image import present_image
 from cluster.worlds.system.programs import which
 from commands.campaign.control.launch import engine_facts
-from commands.campaign.extras import require
+from commands.campaign.extras import CLIENTS
 from commands.campaign.run.places import reach_from_environment
-
-
-def _is_fetched_later(library: str) -> bool:
-    return not is_installed(library) and can_fetch()
-
-
-def _is_missing(library: str) -> bool:
-    return not is_installed(library) and not can_fetch()
+from harness.fetching import is_installed
 
 
 def docker(_folder: Path) -> str:
     """Reach the daemon, with the rights that faults need."""
     require_host()
-    path = daemon_socket()
-    if _is_fetched_later("docker"):
-        return f"--world docker: a daemon at {path}; the first run fetches its library"
+    daemon_socket()
     with closing(connect()) as client:
         require_daemon_here(client)
         return f"--world docker: Docker {client.version()['Version']}, root, nft"
@@ -64,8 +53,6 @@ def control_container(_folder: Path) -> str:
 def node_image(_folder: Path) -> str:
     """Look for the image of the reference cluster."""
     daemon_socket()
-    if _is_fetched_later("docker"):
-        raise WorldMissing("not used yet; the first run builds it if necessary", f"{CALLED} image")
     with closing(connect()) as client:
         tag = present_image(client)
     if tag is None and shutil.which("mmdebstrap") is None:
@@ -80,8 +67,7 @@ def node_image(_folder: Path) -> str:
 
 def ssh(_folder: Path) -> str:
     """Examine the hosts that the environment names."""
-    libraries = ("paramiko", "tenacity")
-    if missing := [*filter(_is_missing, libraries)]:
+    if missing := [library for library in ("paramiko", "tenacity") if not is_installed(library)]:
         raise WorldMissing(
             f"the Python package {missing[0]} is missing",
             install_command("reprise-harness[worlds]"),
@@ -89,8 +75,6 @@ def ssh(_folder: Path) -> str:
     reach = reach_from_environment(os.environ)
     if not reach.hosts:
         return "--world ssh: set REPRISE_HOSTS=user@host,... to examine hosts too"
-    for library in libraries:
-        require(library, "worlds", "the world ssh")
     results = examine(reach, len(reach.hosts))
     return "; ".join(
         f"{host}: {_describe_host(result.missing)}"
@@ -161,7 +145,7 @@ def systems(_folder: Path) -> str:
         # A system without a version of its own runs the user's program.
         if kind.version and not which(kind.version[0]):
             remedies[f"{entry.name} is not installed"] = kind.install
-    if names := [name for name, library in CLIENTS.items() if _is_missing(library)]:
+    if names := [name for name, library in CLIENTS.items() if not is_installed(library)]:
         remedies[f"no client for {', '.join(names)}"] = install_command("reprise-harness[systems]")
     if remedies:
         raise WorldMissing("; ".join(remedies), " && ".join(dict.fromkeys(remedies.values())))

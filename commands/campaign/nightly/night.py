@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 
 from cluster.systems.secrets_around import secrets_around
 from cluster.worlds.masked_folder import masking
-from commands.campaign.extras import fetch_plotting
 from commands.campaign.nightly.causes import study_causes, try_known_causes
 from commands.campaign.nightly.entry import LOG_FILE, EntryOutput
 from commands.campaign.nightly.entry_budget import run_within_budget
@@ -22,6 +21,7 @@ from commands.campaign.nightly.pruning import prune
 from commands.campaign.nightly.webhook import post_summary
 from commands.campaign.run.places import Say
 from commands.campaign.run.progress import Progress, ShowProgress
+from harness.fetching import is_installed
 from harness.records.night_folder import START_FORMAT, NightFolder, nights_of, open_night
 from harness.records.night_memory import restore_reproducers, save_memory
 from harness.records.night_plan import NightPlan
@@ -123,7 +123,9 @@ def _run_entries(
 
 def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progress) -> None:
     """Draw the trends, delete old runs that passed, and send the summary, as the plan says."""
-    if len(nights_of(store, plan.name)) > 1 and fetch_plotting():
+    # Nobody watches a night, so it installs nothing for a picture.
+    can_plot = is_installed("matplotlib") and is_installed("pandas")
+    if len(nights_of(store, plan.name)) > 1 and can_plot:
         from reports.results.nights import write_trends  # noqa: PLC0415 - needs the extra
 
         if write_trends(store, plan.name, night.path / "trends.png"):

@@ -25,14 +25,13 @@ from typing import Any
 import msgspec
 
 from cluster.systems.system import System
-from commands.campaign.extras import load_with_libraries
 from commands.campaign.project import systems
 from commands.campaign.project.files import is_readable
 from harness.errors import UserMistake, allowed_names
 from harness.runner.test import Workload
 from harness.scenario import Scenario, workloads_in
 from harness.store import RunFolder
-from harness.user_files import missing_file
+from harness.user_files import load_module, missing_file
 from nemesis.catalogue import NEMESES
 from nemesis.package import Package
 from workloads.catalogue import WORKLOADS, entry_of
@@ -243,7 +242,7 @@ def _load(file: Path) -> ModuleType:
     """Import a file; its functions raise UserMistake if they return something else than
     they must.
     """
-    module = _with_promise(load_with_libraries(file))
+    module = _with_promise(load_module(file))
     for name, kind in (("workload", Workload), ("nemesis", Package)):
         if callable(function := getattr(module, name, None)):
             setattr(module, name, _returns(kind, function, file))

@@ -27,22 +27,20 @@ from cluster.systems.compose.settings import python_client
 from cluster.systems.dependency import Dependency
 from cluster.systems.described import Description, described
 from cluster.systems.missing_library import with_remedy
-from cluster.systems.named_libraries import fetch_for_commands
 from cluster.systems.option_paths import with_folder
-from cluster.systems.optional_libraries import fetch
 from cluster.systems.services import named_groups, services_of
 from cluster.systems.system import System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.command_files import with_test_commands
 from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
-from commands.campaign.extras import fetch_for_scenario, load_with_libraries, require_client
+from commands.campaign.extras import require_client
 from harness.errors import UserMistake, allowed_names
 from harness.scenario import NEWEST_RULES, REFERENCE, STACK_RULES, WORKLOAD_RULES, Scenario
 from harness.text_files import read_bytes
 from harness.toml_places import located
 from harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
 from harness.typed_values import converted
-from harness.user_files import missing_file, words_of
+from harness.user_files import load_module, missing_file, words_of
 
 _KEY_MAX = 60
 _MESSAGE_MAX = 300
@@ -145,15 +143,6 @@ def _found(name: str, *, as_stack: bool) -> type[System]:
     return _checked(found, name)
 
 
-def fetch_for_repeats(scenario: Scenario) -> None:
-    """Fetch what a stored `scenario` needs, while there is a network: without root, its repeats in
-    the world ``local`` run in a namespace. Raises UserMistake.
-    """
-    fetch_for_scenario(scenario)
-    if scenario.world == "local" and scenario.system != REFERENCE:
-        _require_clients(load_system_of(scenario))
-
-
 def _require_clients(kind: type[System]) -> None:
     require_client(kind, name_of(kind))
     for service in services_of(kind).values():
@@ -239,15 +228,13 @@ def _in_file(path: Path, *, as_stack: bool) -> type[System]:
     if suffix == ".py" or (
         suffix != ".toml" and _PYTHON.search(content) and b"[system]" not in content
     ):
-        return _checked(_in_module(load_with_libraries(path), str(path)), str(path))
+        return _checked(_in_module(load_module(path), str(path)), str(path))
     if b"[system]" not in content and (suffix in _YAML or _COMPOSE.search(content)):
         return _in_compose_file(path, as_stack=as_stack)
-    fetch_for_commands(content.decode(errors="replace"), path.absolute().parent, path.name)
     return _in_toml(path, only_client=not as_stack)
 
 
 def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool) -> type[System]:
-    fetch(["dns", "yaml"], "a compose file")
     try:
         deployment = with_test_commands(load_deployment(path.absolute(), as_up=as_stack))
         files = {python_client(one.settings) for one in deployment.containers.values()} - {""}
@@ -262,7 +249,7 @@ def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool)
 
 
 def _client_in(file: Path) -> type:
-    client = getattr(load_with_libraries(file), "Client", None)
+    client = getattr(load_module(file), "Client", None)
     if not inspect.isclass(client):
         raise UserMistake(f"{file} needs a class Client, which is called with a node")
     return client

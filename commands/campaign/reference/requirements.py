@@ -10,7 +10,7 @@ import msgspec
 
 from cluster.worlds.disks.mounted.power_disk import require_mount
 from cluster.worlds.tape import Tape
-from commands.campaign.extras import fetch_for_scenario
+from commands.campaign.extras import require_encryption
 from commands.campaign.reference.plan import make_plan
 from commands.campaign.reference.world_abilities import (
     CAPABILITIES,
@@ -44,7 +44,7 @@ def check_requirements(scenario: Scenario) -> None:
         )
     check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
     check_listed_values(scenario.workload, scenario.options)
-    fetch_for_scenario(scenario)
+    require_encryption(scenario.workload)
     plan = make_plan(scenario, Tape(scenario.seed))
     # Simulated disks need nothing; remote hosts are checked when they are reached.
     if scenario.options.get("disk") == "mounted" and scenario.world in ON_THIS_MACHINE:

@@ -11,7 +11,6 @@ from typing import Any, Final
 import msgspec
 
 from cluster.worlds.platforms import require_simulator
-from commands.campaign.project.systems import fetch_for_repeats
 from commands.campaign.repeating.interface import Conclusion, Job, Look, Repeating
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
@@ -91,7 +90,6 @@ def _is_simulated(job: Job) -> bool:
 
 def _prepared_failure(job: Job) -> Failure:
     failure = recorded_failure(job.run, job.known, job.reach, job.copy, job.cause)
-    fetch_for_repeats(failure.scenario)
     job.prepare(failure.scenario)
     return failure
 

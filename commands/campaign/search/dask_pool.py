@@ -22,7 +22,6 @@ from functools import partial
 from importlib import import_module
 from typing import Any, Final, TypeVar
 
-from commands.campaign.extras import require
 from commands.campaign.project.extensions import extension_files, registered_files, reload
 from commands.campaign.search.shipping.inventory import system_of
 from commands.campaign.search.shipping.messages import Reply
@@ -35,6 +34,7 @@ from commands.campaign.search.shipping.receiver import (
 from commands.campaign.search.shipping.sender import Sender, difference
 from harness.code_version import environment
 from harness.errors import RunFailed, UserMistake
+from harness.fetching import require
 from harness.scenario import Scenario
 
 LOCAL: Final = "local"
@@ -322,7 +322,7 @@ def dask_pool(
     if not scheduler:
         yield None
         return
-    require("distributed", "distributed", "--scheduler")
+    require("distributed", extra="distributed", purpose="--scheduler")
     distributed: Any = import_module("distributed")  # slow, and brings no types
 
     if scheduler != LOCAL:

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from threading import Timer
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.extras import fetch_compiler
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.interrupts import interruptible
 from commands.campaign.run.isolation import ensure_isolation
@@ -32,17 +31,9 @@ def isolate(scenario: Scenario) -> None:
 def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = None) -> None:
     """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
     if not scenario.simulated:
-        _provide_compiler()
         subject = subject_of(scenario.system)
         with offering_another_world(scenario, subject.try_world):
             prepare_place(scenario.world, subject.needs(scenario, say), say, reach)
-
-
-def _provide_compiler() -> None:
-    """Let this process fetch numba if the long history of a real run needs it."""
-    from harness.checkers.linearizable.compiled import provide_compiler  # noqa: PLC0415 - loads numpy
-
-    provide_compiler(fetch_compiler)
 
 
 def run_seed(
@@ -53,8 +44,6 @@ def run_seed(
     on_begin: Callable[[], None] = ignore,
 ) -> Summary:
     """Run the scenario with its own seed, after `prepare`, and store the run. Raises RunFailed."""
-    if not scenario.simulated:
-        _provide_compiler()  # the seeds of a search have processes of their own
     subject = subject_of(scenario.system)
     name = subject.run_name(scenario)
     load_s = subject.load_real_s(scenario)

@@ -11,7 +11,6 @@ from typing import Any, Final
 
 from cluster.systems.placeholders import NAMES
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.extras import fetch_for_scenario
 from commands.campaign.project.systems import absolute_paths, load_system, load_system_of, name_of
 from commands.campaign.repeating.system import SystemRepeating
 from commands.campaign.run.outcome import Finished
@@ -81,7 +80,6 @@ class SystemUnderTest(Subject):
         check_folder_name("scenario's name", self.run_name(scenario))
         with offering_another_world(scenario, try_system):
             check_system(scenario)
-        fetch_for_scenario(scenario)
 
     def try_world(self, scenario: Scenario) -> None:
         try_system(scenario)

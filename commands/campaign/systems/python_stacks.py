@@ -17,7 +17,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
-from cluster.systems.optional_libraries import fetch
 from cluster.worlds.disks.recording.source_lines import SourceLine
 from cluster.worlds.hosts.simulator.armed_calls import ArmedCall
 
@@ -59,11 +58,6 @@ def python_stack(call: ArmedCall) -> list[SourceLine]:
 
 
 def _py_spy() -> str:
-    if find_py_spy() is None:
-        try:
-            fetch(["py-spy"], "the stack of a Python program")
-        except ImportError as lacking:
-            raise NoStack(str(lacking)) from None
     if (found := find_py_spy()) is None:
         raise NoStack("py-spy is missing; install it with pip, and replay the run")
     return found

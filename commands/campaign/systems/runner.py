@@ -25,7 +25,6 @@ import msgspec
 from cluster.masking.mask import Secrets
 from cluster.systems.compose.deployment import Deployment, containers_of
 from cluster.systems.compose.loading import use_only
-from cluster.systems.optional_libraries import forbid_fetching
 from cluster.systems.services import all_nodes
 from cluster.worlds.hosts.simulator.fixed_world import RUN
 from cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
@@ -126,7 +125,6 @@ def _observe(task: Task) -> Observed:
 
 
 if __name__ == "__main__":
-    forbid_fetching()  # a simulated run must not depend on which libraries are missing
     for module in sys.argv[1:]:
         import_module(module)
     installed_in(*sys.path)

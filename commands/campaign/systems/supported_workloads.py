@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
@@ -14,12 +13,10 @@ from pathlib import Path
 import msgspec
 
 from cluster.systems.compose.antithesis import templates_of
-from cluster.systems.optional_libraries import fetching_s
 from cluster.systems.services import all_nodes
 from cluster.systems.system import System
 from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.world import SystemWorld
-from commands.campaign.extras import fetch_solver
 from commands.campaign.project.extensions import register_named
 from commands.campaign.project.systems import load_system_of, with_options
 from commands.campaign.run.cutting_off import OutOfTime, give_up_at
@@ -106,8 +103,6 @@ def _beside(named: Sequence[str], system: System, methods: Collection[str]) -> I
 
 
 def _probed(scenario: Scenario, system: System, probe: Probe) -> frozenset[str]:
-    if scenario.world == "local" and os.geteuid() != 0:
-        fetch_solver()  # the workloads are known only in a namespace, which has no network
     (check_system if scenario.simulated else probe.prepare)(scenario)
     name, times = folder_name(f"start-{Path(scenario.system).stem}"), StageTimes()
     ask = _in_simulation if scenario.simulated else _in_real_time
@@ -117,8 +112,7 @@ def _probed(scenario: Scenario, system: System, probe: Probe) -> frozenset[str]:
         keeping_evidence(folder),
     ):
         try:
-            until = probe.until + fetching_s()
-            methods = ask(store_scenario(scenario, folder), system, folder, until)
+            methods = ask(store_scenario(scenario, folder), system, folder, probe.until)
         except OutOfTime:
             folder.begin()
             late = store_unfinished(scenario, folder, times.words(time.time()))

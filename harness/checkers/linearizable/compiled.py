@@ -77,6 +77,7 @@ class _State:
         self.compiles = False
         self.is_broken = not COMPILED
         self.fetch: Callable[[], None] | None = None
+        self.has_fetched = False
         self.plain_steps = 0
         self.gives_up = False
         self.parts: list[Callable[..., Any]] = []
@@ -124,6 +125,7 @@ def compile_now() -> bool:
     if can_compile():
         try:
             if _state.fetch:
+                _state.has_fetched = True
                 _state.fetch()
             _compiler()
             for function in _state.parts:
@@ -148,10 +150,19 @@ def only_if_quick() -> Iterator[None]:
         vars(_state).update(before)
 
 
-def provide_compiler(fetch: Callable[[], None]) -> None:
-    """Without numba, call `fetch` once, when compiling pays; it tries to install numba."""
-    if _state.fetch is None and not COMPILED:
-        _state.fetch, _state.is_broken = fetch, False
+@contextmanager
+def providing_compiler(fetch: Callable[[], None]) -> Iterator[None]:
+    """Without numba, let the block call `fetch` once, when compiling pays; it tries to install
+    numba. Runs never do: other seeds may be under way.
+    """
+    if COMPILED or _state.compiles or _state.has_fetched:
+        yield
+        return
+    _state.fetch, _state.is_broken = fetch, False
+    try:
+        yield
+    finally:
+        _state.fetch, _state.is_broken = None, not _state.compiles
 
 
 def is_usable() -> bool:

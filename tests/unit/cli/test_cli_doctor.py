@@ -84,19 +84,15 @@ def test_broken_world_is_an_error(probes, capsys, world: str) -> None:
     assert {"systems", "kernel disks", "ssh", "report tests"} < rows.keys()
 
 
-@pytest.mark.parametrize("is_checkout", [True, False])
-def test_a_library_that_would_be_fetched_is_not_missing(monkeypatch, is_checkout: bool) -> None:
-    """An installed package names the extra instead."""
+def test_a_missing_library_is_named_with_its_extra(monkeypatch) -> None:
+    """The doctor itself installs nothing."""
     monkeypatch.setattr(parts, "is_installed", lambda _library: False)
-    monkeypatch.setattr(parts, "can_fetch", lambda: is_checkout)
-    if not is_checkout:
-        monkeypatch.setattr("sys.prefix", "/elsewhere")
-    monkeypatch.delenv("REPRISE_HOSTS", raising=False)
+    monkeypatch.setattr("sys.prefix", "/elsewhere")
 
     outcomes = run_probes({"ssh": Probe(parts.ssh), "systems": Probe(parts.systems)})
 
-    assert outcomes["ssh"].works is is_checkout
-    assert ("[systems]" not in outcomes["systems"].remedy) is is_checkout
+    assert "[worlds]" in outcomes["ssh"].remedy
+    assert "[systems]" in outcomes["systems"].remedy
 
 
 def test_a_probe_that_raises_crashes_or_hangs_ends_only_itself(monkeypatch, tmp_path) -> None:

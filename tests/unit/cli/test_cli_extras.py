@@ -8,7 +8,6 @@ import re
 import sys
 import tomllib
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -20,6 +19,7 @@ from commands.campaign.project import extensions
 from commands.campaign.subjects.reference.subject import USUAL
 from commands.cli import main
 from commands.cli.options import known
+from harness import fetching
 from harness.checkers.linearizable import compiled
 from harness.store import RunFolder
 from harness.user_files import load_module
@@ -31,9 +31,7 @@ PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 @pytest.fixture
 def bare(monkeypatch, tmp_path) -> None:
     """An installed package without extras, used in an empty folder."""
-    monkeypatch.setattr(
-        extras, "importlib", SimpleNamespace(util=SimpleNamespace(find_spec={}.get))
-    )
+    monkeypatch.setattr(fetching, "is_installed", lambda _library: False)
     monkeypatch.setattr(sys, "prefix", str(tmp_path))
     monkeypatch.chdir(tmp_path)
 
@@ -57,8 +55,9 @@ def test_a_missing_extra_is_refused_before_the_run(bare, capsys, words, extra) -
 
 
 @pytest.mark.slow
-def test_without_pyarrow_export_writes_csv_unless_parquet_is_asked_for(bare, capsys) -> None:
+def test_without_pyarrow_export_writes_csv_unless_parquet_is_asked_for(bare, monkeypatch, capsys):
     """It says what it lacks."""
+    monkeypatch.setattr(fetching, "is_installed", lambda library: library != "pyarrow")
     reprise.run("set", time_limit_s=1)
 
     assert (main(["export", "--to", "parquet"]), main(["export"])) == (254, 0)
@@ -84,10 +83,14 @@ def test_numba_is_asked_for_once_and_only_when_compiling_pays(bare, monkeypatch,
     monkeypatch.setattr(compiled, "COMPILED", False)
     monkeypatch.setattr(compiled, "_state", compiled._State())
     monkeypatch.setattr(compiled, "_compiler", missing)
-    compiled.provide_compiler(extras.fetch_compiler)
 
-    assert (compiled.can_compile(), capsys.readouterr().err) == (True, "")
-    assert (compiled.compile_now(), compiled.compile_now()) == (False, False)
+    with compiled.providing_compiler(extras.fetch_compiler):
+        assert (compiled.can_compile(), capsys.readouterr().err) == (True, "")
+    assert not compiled.compile_now()  # as in a later run of this process
+    assert capsys.readouterr().err == ""
+    for _ in range(2):
+        with compiled.providing_compiler(extras.fetch_compiler):
+            assert (compiled.compile_now(), compiled.compile_now()) == (False, False)
     assert capsys.readouterr().err.count("going on more slowly") == 1
 
 

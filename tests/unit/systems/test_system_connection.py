@@ -153,14 +153,14 @@ def test_a_defect_of_the_client_is_not_taken_for_a_fault() -> None:
     connected(use)
 
 
-def test_a_missing_library_is_named_with_the_command_that_installs_it() -> None:
+def test_a_missing_module_is_named_and_its_package_is_not_guessed() -> None:
     """Also one that a method imports when it is called."""
 
     def imports() -> None:
         import couchdb9  # type: ignore[import-not-found]  # noqa: F401, PLC0415 - does not exist
 
     async def main() -> None:
-        with pytest.raises(ImportError, match=r"'couchdb9'; .* install it: .* install couchdb9$"):
+        with pytest.raises(ImportError, match=r"'couchdb9'; to install a package: .* PACKAGE$"):
             await call(CallThread(), imports)
 
     asyncio.run(main())

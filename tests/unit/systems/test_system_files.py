@@ -115,7 +115,7 @@ def test_a_description_sets_up_its_first_node(tmp_path: Path) -> None:
     [
         ("a.py", "x = 1\n1 / 0\n", r"a\.py:2: ZeroDivisionError: division by zero"),
         ("a.py", "def f(:\n", r"a\.py:1: SyntaxError"),
-        ("a.py", "import couchdb9.x\n", r"install it: \S*python\S* .*pip install couchdb9$"),
+        ("a.py", "import couchdb9.x\n", r"'couchdb9'; to install a package: .* PACKAGE$"),
         ("a.py", "x = 1\n", r"needs a class derived from reprise\.System"),
         ("a.py", PYTHON.partition("    def client")[0], "MyDb has no client"),
         ("a.py", PYTHON + PYTHON.replace("MyDb", "Other"), r"several systems \(MyDb, Other\)"),

@@ -11,7 +11,6 @@ from typing import Any, Final
 import msgspec
 
 from cluster.command_name import CALLED, stored_command
-from cluster.systems.named_libraries import fetch_for_commands
 from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
 from commands.campaign.explore.program.accepted import Accepted
 from commands.campaign.explore.program.exploration import Request
@@ -74,8 +73,6 @@ def _checked_steps(exempt: Sequence[str], **given: Step | None) -> Steps:
             raise UserMistake(f"{name}: give a command or a function, not {type(step).__name__}")
         if step and isinstance(step, str) and "{data}" not in step:
             raise UserMistake(f"--{name} does not name {{data}}, the folder for its files")
-    commands = "\n".join(step for step in given.values() if isinstance(step, str))
-    fetch_for_commands(commands, Path.cwd(), "the explored program")
     return Steps(exempt=tuple(exempt), **{name: step for name, step in given.items() if step})
 
 
