@@ -1,8 +1,8 @@
 """Measure the first ``./reprise run`` of a fresh clone: ``python3 benchmarks/first_start.py``.
 
 It clones the checkout's HEAD to a temporary folder, and installs with empty caches. With
-``--beside COMMIT`` that commit takes turns with it. CPU time is that of all descendants. ``--tests``
-also times the README's second command, ``./reprise test --quick``.
+``--beside COMMIT`` that commit takes turns with it. CPU time is that of all descendants.
+``--tests`` also times the README's second command, ``./reprise test --quick``.
 """
 
 from __future__ import annotations

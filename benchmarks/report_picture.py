@@ -1,16 +1,19 @@
 """Make the pictures of the manual. It needs Chromium, and for the night also git and cc.
 
-    python benchmarks/report_picture.py [story | report | night]
+    python benchmarks/report_picture.py [story | report | night | window | latency]
 
 docs/story.png has the story of an order that an example shop loses; it needs Redis.
 docs/report.png has the verdict and the timeline of docs/replay-bug.md. docs/night.png has the
 list of causes after four short nights of a small server, whose planted bugs come and go. What the
 nights find depends on their seeds and on the load of the machine, so look at the result.
+docs/window.png has the picture on the main job's page, and docs/latency.png the plot in
+docs/results.md.
 """
 
 from __future__ import annotations
 
 import argparse
+import re
 import shutil
 import subprocess
 import sys
@@ -134,8 +137,33 @@ def picture_of_story(folder: Path) -> None:
     save(whole.crop((0, 0, WIDTH, round(bottom) + 12)), "story.png")
 
 
+def picture_of_window(folder: Path) -> None:
+    """Run the main job in `folder`, and save the picture of its crashes."""
+    main(["run", "--store", str(folder)])
+    with open_browser() as browser:
+        page = browser.page(folder / "latest" / "summary.html", width=WIDTH)
+        page.screenshot(folder / "page.png", "#replay-window .scroll")
+    save(Image.open(folder / "page.png").convert("RGB"), "window.png")
+
+
+def picture_of_latency(folder: Path) -> None:
+    """Run the example of a plot in docs/results.md on a run with kills and partitions."""
+    blocks = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "docs" / "results.md").read_text())
+    example = [block for block in blocks if "reprise.load(" in block or "latency.png" in block]
+    with chdir(folder):
+        main(["run", "register", "--seed=1", "--time-limit=15", "--nemesis=kill,partition"])
+        subprocess.run([sys.executable, "-c", "".join(example)], check=True)
+    save(Image.open(folder / "latency.png").convert("RGB"), "latency.png")
+
+
 if __name__ == "__main__":
-    pictures = {"story": picture_of_story, "report": picture_of_report, "night": picture_of_night}
+    pictures = {
+        "story": picture_of_story,
+        "report": picture_of_report,
+        "night": picture_of_night,
+        "window": picture_of_window,
+        "latency": picture_of_latency,
+    }
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("only", nargs="?", choices=pictures, help="make only this picture")
     only = parser.parse_args().only

@@ -29,7 +29,7 @@ from cluster.systems.catalogue import SHIPPED
 from harness.records.cause_groups import signature_of
 from harness.run_result import RunResult
 from harness.store import open_run
-from reports.guarantees import fault_count
+from reports.fault_counts import fault_count
 
 OPTIONS = {"maelstrom": ["set", "-o", f"command=python3 {ROOT}/examples/maelstrom/broadcast.py"]}
 HEALTHY = {"redis": "counter+queue+register+set", "etcd": "append+register+set"}

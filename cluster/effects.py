@@ -2,6 +2,8 @@
 
 import msgspec
 
+from cluster.trace import Fault
+
 EFFECTS = "effects"
 """Their key in the final state of a node. Runs under earlier rules, or cut off, have none."""
 
@@ -26,8 +28,8 @@ class Effects(msgspec.Struct, kw_only=True):
     """From the end of each process to just before the launch of the next."""
     peers: list[str] | None = None
     """The nodes that it has tried to reach over the network."""
-    unmet: list[str] = []
-    """The action of each fault of its disk that failed no call."""
+    unmet: list[Fault] = []
+    """The event of each fault of its disk that failed no call."""
     tears_armed: int = 0
     writes_torn: int = 0
     syncs: int = 0

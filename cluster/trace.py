@@ -10,6 +10,8 @@ run; a node leaves -1, and the world sets it when it stores the event), `node` (
 group; 0 is the default group).
 """
 
+from collections.abc import Iterable
+
 import msgspec
 
 
@@ -417,6 +419,10 @@ class VersionStarted(_Fact, frozen=True, tag="version"):
     version: str
 
 
+DRIFT_ENDED, LIMIT_LIFTED = "clock-rate-reset", "limit-lifted"
+"""The actions that undo ``clock-rate``, and ``limit`` or ``limit-files``."""
+
+
 class Fault(_Fact, frozen=True, tag="fault"):
     """The world changed a node or a link: `action` as `nemesis` names it, `target` as text.
 
@@ -464,3 +470,15 @@ Event = (
     | Asserted
     | AssertionsUnread
 )
+
+
+def with_first_words(trace: Iterable[Event]) -> list[Event]:
+    """Return `trace` as earlier releases recorded it: they called the end of a drift ``clock-rate``
+    too. Fingerprints are taken of this form, so that those of stored runs stay true.
+    """
+    return [
+        msgspec.structs.replace(event, action="clock-rate")
+        if type(event) is Fault and event.action == DRIFT_ENDED
+        else event
+        for event in trace
+    ]

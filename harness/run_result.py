@@ -71,6 +71,8 @@ class RunResult(_Judged, upgrades=RESULT_UPGRADES):
     slowdown: int = 1
     """How many real seconds each second of the run took, because its machine was slow."""
     events: int = 0
+    faults_struck: list[dict[str, Any]] = []
+    """The fields of a `harness.checkers.run.struck_faults.StruckFault` for each fault."""
     stimuli: list[dict[str, Any]] = []
     checkers: dict[str, CheckerResult] = {}
     accepted: list[dict[str, Any]] = []

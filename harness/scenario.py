@@ -71,7 +71,8 @@ STACK_RULES = 4
 EPISODE_RULES = 5
 EVERYDAY_RULES = 6
 STORY_RULES = 7
-NEWEST_RULES = STORY_RULES
+STRUCK_RULES = 8
+NEWEST_RULES = STRUCK_RULES
 """The option for which loads, checkers and episodes the run of a system has, and its values. A
 stored run is repeated with those that it had.
 """
@@ -193,6 +194,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     in the store; empty means the workload's name. `keep_disks` keeps the disks of real nodes also
     if the run passes. Without `keep_program` the run keeps no copies of the user's files.
     With `zeros` a power loss can keep the new length of a file without its new bytes.
+    With `must_strike` a run passes only if each of its exact faults took effect.
     `accept` has the entries of the accepted causes (`harness.checkers.entries`).
     """
 
@@ -212,6 +214,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     keep_disks: bool = False
     keep_program: bool = True
     zeros: bool = True
+    must_strike: bool = False
     accept: list[str] = []
     options: dict[str, Any] = {}
     stimuli: dict[str, Count] = {}
@@ -261,6 +264,8 @@ def load_scenario(text: str, known: Known) -> Scenario:
         raw["concurrency"] = parse_concurrency(spelled, raw.get("nodes", 5))
     if _is_dumped(raw):
         raw.setdefault("zeros", False)  # the releases without this key left none
+    elif raw.get("faults"):
+        raw.setdefault("must_strike", True)  # a person has asked for each of them
     scenario = with_stored_words(_converted(raw), known)
     _refuse_dates("options", scenario.options)
     for number, fault in enumerate(scenario.faults):

@@ -1,12 +1,18 @@
 """What the reference cluster adds to a report. Each part is imported only for a run that has it."""
 
-from collections.abc import Mapping, Sequence
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from cluster.trace import Applied, Event
 from harness.checkers.trace_views import once_per_trace
 from harness.history.operation import Operation
 from harness.run_result import RunResult
 from reports.replica_lanes import PlannedHalt
+
+if TYPE_CHECKING:
+    from reports.reference.window_picture import Window
 
 
 def bug_with_title(bug: str) -> str:
@@ -16,11 +22,13 @@ def bug_with_title(bug: str) -> str:
     return f"{bug} ({CATALOGUE[bug].title})" if bug in CATALOGUE else bug
 
 
-def named_crash_points() -> Mapping[str, str]:
-    """Return the description of each crash point by its name."""
-    from cluster.reference.node.crash_points import CATALOGUE
+def window_of(parts: Sequence[RunResult]) -> Window | None:
+    """Return the picture of the crashes between apply and snapshot, if these `parts` had any."""
+    if not any(part.facts.get("crashes_by_point") for part in parts):
+        return None
+    from reports.reference.window_picture import window_picture
 
-    return CATALOGUE
+    return window_picture(part.facts for part in parts)
 
 
 def halts_on_purpose(results: RunResult, trace: Sequence[Event]) -> list[PlannedHalt]:

@@ -11,10 +11,10 @@ from typing import Final
 
 import msgspec
 
+from cluster.crash_points import CATALOGUE
 from harness.records.coverage import CRASH, RAFT, Cell
 from harness.records.coverage_files import Coverage, page_file, read_coverage
 from harness.store import RunFolder
-from reports.catalogue import named_crash_points
 from reports.page import render_template
 from reports.wording import counted
 
@@ -101,7 +101,7 @@ def matrix(cells: Sequence[tuple[Cell, int]], columns: Sequence[Column]) -> list
             entry = f"entry with opcode {opcode}" if int(opcode) >= 0 else "no entry"
             found.setdefault(place, []).append((f"{action}, {entry}: {counted(runs, 'run')}", runs))
     rows = []
-    for point, words in named_crash_points().items():
+    for point, words in CATALOGUE.items():
         cells_of_point = [found.get((point, column), []) for column in columns]
         marks = [
             Mark(

@@ -4,11 +4,12 @@ A fact that maps names to numbers becomes a table with two columns, and a map of
 with a column for each inner name, so a new fact needs no change here.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final
 
 import msgspec
 
+from cluster.crash_points import point_phrase
 from reports.wording import fact_amount, fact_name
 
 _OF_RAFT: Final = (
@@ -57,17 +58,19 @@ def single_facts(facts: Mapping[str, Any], without: Iterable[str] = ()) -> list[
     ]
 
 
-def tables(facts: Mapping[str, Any]) -> list[Table]:
+def tables(facts: Mapping[str, Any], without: Collection[str] = ()) -> list[Table]:
     """Return every fact that is a table and not empty."""
     return [
-        _table(name, value) for name, value in facts.items() if isinstance(value, Mapping) and value
+        _table(name, value)
+        for name, value in facts.items()
+        if isinstance(value, Mapping) and value and name not in without
     ]
 
 
 def _table(name: str, fact: Mapping[str, Any]) -> Table:
     wide = {key: _flat(value) for key, value in fact.items() if isinstance(value, Mapping)}
     if not wide:
-        rows = [[str(key), fact_amount(name, value)] for key, value in fact.items()]
+        rows = [[point_phrase(str(key)), fact_amount(name, value)] for key, value in fact.items()]
         return Table(title=fact_name(name), heads=[], rows=rows)
     columns = list(dict.fromkeys(column for values in wide.values() for column in values))
     return Table(

@@ -7,13 +7,14 @@ foreign system), the nemesis operations are used.
 The row of a fault is its kind in `harness.checkers.run.paired_faults`.
 """
 
-from collections.abc import Iterable, Sequence
-from typing import Final
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final
 
 import msgspec
 
-from cluster.trace import Event, Fault, HitPoint, Started, Stopped
+from cluster.trace import LIMIT_LIFTED, Event, Fault, HitPoint, Started, Stopped
 from harness.checkers.run.paired_faults import (
+    CUTS,
     ENDING,
     IGNORED,
     OF_TARGET,
@@ -25,7 +26,7 @@ from harness.checkers.run.paired_faults import (
     paired_faults,
 )
 from harness.history.operation import NEMESIS, Operation
-from reports.wording import LINKS_MAX, compact, links_phrase
+from reports.wording import LINKS_MAX, compact, links_phrase, strike_phrase
 
 __all__ = [
     "KINDS",
@@ -33,6 +34,7 @@ __all__ = [
     "FaultSpan",
     "PairedFault",
     "collect_fault_spans",
+    "crash_point_labels",
     "faults_in_force",
     "is_fault",
     "paired_faults",
@@ -53,24 +55,46 @@ class FaultSpan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def collect_fault_spans(
-    trace: Sequence[Event], history: Iterable[Operation], end_ns: int
+    trace: Sequence[Event],
+    history: Iterable[Operation],
+    end_ns: int,
+    record: Sequence[Mapping[str, Any]] | None = None,
 ) -> list[FaultSpan]:
-    """Return all faults in order of their start. A fault lasts until `end_ns` unless undone."""
+    """Return all faults in order of their start. A fault lasts until `end_ns` unless undone.
+
+    With the run's `record` of the faults that took effect, the others are left out.
+    """
     spans = _OpenSpans()
+    struck = {(fault["fault"], fault["at_ns"], fault.get("target")) for fault in record or ()}
     if not trace:
         for operation in history:
             if operation.process == NEMESIS and operation.type != "invoke":
                 spans.act(operation.time_ns, operation.f, compact(operation.value))
     for event in trace:
         if type(event) is Fault:
-            spans.act(event.at_ns, event.action, event.target)
+            is_known_idle = (
+                record is not None and (event.action, event.at_ns, event.target) not in struck
+            )
+            if not (is_known_idle and is_fault(event.action)):
+                spans.act(event.at_ns, event.action, event.target)
+            elif event.action in CUTS:  # it still replaces the cut before it
+                spans.end_label(event.at_ns, event.action)
         elif type(event) is HitPoint:
-            spans.moment(event.at_ns, "crash points", f"{event.point}: {event.action}", event.node)
+            spans.moment(event.at_ns, "crash points", _label(event), event.node)
         elif type(event) is Stopped and event.cause in {"kill", "power"}:
             spans.open(event.at_ns, "processes", event.cause, event.node)
         elif type(event) is Started:
             spans.close(event.at_ns, "processes", event.node)
     return spans.finished(end_ns)
+
+
+def crash_point_labels(trace: Sequence[Event]) -> dict[str, str]:
+    """Return the words for the label of each span that is a crash point."""
+    return {_label(hit): strike_phrase(hit) for hit in trace if type(hit) is HitPoint}
+
+
+def _label(hit: HitPoint) -> str:
+    return f"{hit.point}: {hit.action}"
 
 
 class _OpenSpans:
@@ -83,7 +107,7 @@ class _OpenSpans:
     def act(self, at_ns: int, action: str, target: str) -> None:
         """Add an action of the world or the nemesis."""
         name = action.replace("_", "-")
-        if name in IGNORED:
+        if name in IGNORED or name == LIMIT_LIFTED:
             return
         if name in ENDING or name.startswith("stop-"):
             kind = ENDING.get(name) or kind_of(name.removeprefix("stop-"))
@@ -104,6 +128,11 @@ class _OpenSpans:
     def close(self, at_ns: int, kind: str, target: str) -> None:
         """End the spans of `kind` at `target`, or at every target if it is ``""``."""
         for key in [key for key in self._open if key[0] == kind and target in ("", key[1])]:
+            self._end(key, at_ns)
+
+    def end_label(self, at_ns: int, label: str) -> None:
+        """End the spans with this `label`, whatever their targets."""
+        for key in [key for key, (_, open_label) in self._open.items() if open_label == label]:
             self._end(key, at_ns)
 
     def moment(self, at_ns: int, kind: str, label: str, target: str) -> None:

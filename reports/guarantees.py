@@ -1,5 +1,4 @@
-"""What valid runs proved: one line for each guarantee with its evidence, and the faults it held
-through.
+"""What valid runs proved: one line for each guarantee, with its evidence.
 
 The console, the page of a run and the page of a night show these lines. Each checker words its own,
 as the ticks of its `harness.checkers.traits.Traits`.
@@ -13,52 +12,10 @@ from typing import Any, Final
 from harness.checkers.run.accounts import unanswered_kinds, used_up_kinds
 from harness.checkers.signature import Cause
 from harness.checkers.stored_traits import stored_traits
-from harness.fault_names import (
-    fault_name,
-)
 from harness.records.cause_groups import signature_of
 from harness.run_result import Guarantee, RunResult
-from reports.fault_spans import is_fault
+from reports.fault_counts import crashes_phrase
 from reports.wording import counted, fact_amount, fact_name
-
-_CRASHES: Final = (("kills", "kill", ""), ("power_losses", "power loss", "power losses"))
-_FAULTS: Final = (
-    *_CRASHES,
-    ("faults/clean-stop", "clean stop", ""),
-    ("faults/kill-process", "kill of one process", "kills of one process"),
-    ("crash_points_hit", "crash point", ""),
-    ("faults/pause", "pause", ""),
-    ("faults/cut", "partition", ""),
-    ("faults/degrade", "bad link", ""),
-    ("faults/cut-clients", "cut of the clients", "cuts of the clients"),
-    ("faults/disk-eio", "failing disk", ""),
-    ("faults/disk-full", "disk without space", "disks without space"),
-    ("faults/disk-slow", "slow disk", ""),
-    ("faults/disk-small", "full disk", ""),
-    ("faults/disk-flip", "disk with inverted bits", "disks with inverted bits"),
-    ("faults/disk-truncate", "truncated file", ""),
-    ("faults/disk-stale", "return to old files", "returns to old files"),
-    ("faults/disk-wipe", "wiped disk", ""),
-    ("faults/disk-swap", "swapped disk", ""),
-    ("faults/disk-short", "disk with short reads", "disks with short reads"),
-    ("faults/disk-misdirect", "misdirected write", ""),
-    ("faults/hold", "held message", ""),
-    ("faults/stall", "stalled thread", ""),
-    ("faults/limit", "limit of resources", "limits of resources"),
-    ("faults/limit-files", "limit of open files", "limits of open files"),
-    ("faults/clock-rate", "drifting clock", ""),
-    ("faults/clock-set", "wrong clock", ""),
-    ("faults/remove", "removal of a member", "removals of a member"),
-    ("faults/add", "addition of a member", "additions of a member"),
-    ("membership_changes", "change of members", "changes of members"),
-)
-"""Fact, and what it counts in the singular and in an irregular plural."""
-
-FAULT_NAMES: Final = {
-    "power": "power loss",
-    **{fact.removeprefix("faults/"): one for fact, one, _ in _FAULTS if fact.startswith("faults/")},
-}
-"""Name of a fault in the trace -> its name in charts."""
 
 _USER_FACTS: Final = 3
 _FACT: Final = re.compile(r"\{(\w+)(?::([^{}]*))?\}")
@@ -85,7 +42,7 @@ def guarantees(
     for name, _ in broken_rules - ticked:  # this may concern any tick of its checker
         checkers.pop(name, None)
     totals = _totals(runs)
-    crashes = " and ".join(_counted(totals, _CRASHES))
+    crashes = crashes_phrase(runs)
     # The crashes are named once, in the last line that is about them.
     of_crashes = [name for name in checkers if traits[name].is_about_crashes][-1:]
     found = []
@@ -133,7 +90,7 @@ def _filled(text: str, totals: Counter[str], facts: Mapping[str, Any]) -> str:
         fact, noun = place.groups()
         if isinstance(facts.get(fact), list | tuple):
             return " and ".join(map(str, facts[fact]))
-        return counted(totals[fact], noun) if noun else f"{totals[fact]:,}"
+        return counted(totals[fact], *noun.split("/")) if noun else f"{totals[fact]:,}"
 
     return _FACT.sub(value, text)
 
@@ -155,50 +112,11 @@ def guarantee_table(found: Sequence[Guarantee]) -> list[str]:
     ]
 
 
-def faults_phrase(results: Iterable[Mapping[str, Any]]) -> str:
-    """Return the faults that runs or searches went through: ``3 kills, 1 pause``."""
-    totals = _totals([RunResult.of(one) for one in results])
-    named = {fact for fact, _, _ in _FAULTS}
-    rest = [
-        f"{total:,} × {fault_name(name)}"
-        for fact, total in sorted(totals.items())
-        if fact not in named and (name := _entry(fact, "faults")) and is_fault(name)
-    ]
-    # What a named nemesis did is among the others, unless it left no event.
-    nemeses = [
-        f"{total:,} × {fault_name(name)}"
-        for fact, total in sorted(totals.items())
-        if total and (name := _entry(fact, "named_faults"))
-    ]
-    return ", ".join([*_counted(totals, _FAULTS), *rest] or nemeses) or "no faults"
-
-
-def fault_count(results: RunResult) -> int:
-    """Return how many faults `faults_phrase` lists for a run. A crash at a crash point counts once,
-    as its kill or power loss.
-    """
-    totals = _totals([results])
-    facts = {fact for fact, _, _ in _FAULTS} - {"crash_points_hit"}
-    facts |= {fact for fact in totals if (name := _entry(fact, "faults")) and is_fault(name)}
-    return sum(totals[fact] for fact in facts) or totals["named_faults"]
-
-
-def _entry(fact: str, table: str) -> str:
-    """Return the entry of `table` that a key of `_totals` names, or ``""``."""
-    name, _, entry = fact.partition("/")
-    return entry if name == table else ""
-
-
-def _counted(totals: Counter[str], facts: Sequence[tuple[str, str, str]]) -> list[str]:
-    return [counted(totals[fact], one, many) for fact, one, many in facts if totals[fact]]
-
-
 def _totals(runs: Sequence[RunResult]) -> Counter[str]:
-    """Return the sum of each fact; a table counts as its sum, and each entry as ``table/entry``."""
+    """Return the sum of each fact; a table counts as its sum."""
     totals: Counter[str] = Counter()
     for name, value in (fact for run in runs for fact in run.facts.items()):
-        entries = value if isinstance(value, Mapping) else {"": value}
-        for entry, amount in entries.items():
+        for amount in value.values() if isinstance(value, Mapping) else [value]:
             if type(amount) is int:
-                totals.update({name: amount, f"{name}/{entry}": amount})
+                totals[name] += amount
     return totals

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from cluster.trace import Event, Started, Stopped
+from cluster.trace import Event, HitPoint, Started, Stopped
 from harness.checkers.invariant_names import named_finding
 from reports.byte_text import line_text
 from reports.element.steps import LOG
@@ -150,7 +150,7 @@ def _events(cards: Sequence[Card], trace: Sequence[Event]) -> list[LogRow]:
         event
         for event in trace
         if id(event) in words
-        or isinstance(event, Stopped)
+        or isinstance(event, HitPoint | Stopped)
         or (isinstance(event, Started) and event.incarnation > 1)
         if (event.at_ns // 1000, event.node) not in told
     ]

@@ -13,7 +13,8 @@ from harness.records.explanation import read_explanation
 from harness.records.night_progress import RunLine
 from harness.run_result import RunResult
 from harness.store import RunFolder
-from reports.guarantees import faults_phrase, of_all_seeds
+from reports.fault_counts import faults_phrase
+from reports.guarantees import of_all_seeds
 from reports.key_steps import KeySteps, key_steps
 from reports.loading import read_run
 from reports.totals import shown_kinds

@@ -21,6 +21,7 @@ from cluster.trace import Event
 from cluster.worlds.activity import Activity
 from harness.checkers.checker import verdict_word
 from harness.checkers.finding_order import summary
+from harness.checkers.run.struck_faults import STRUCK
 from harness.history.journal import without_collector
 from harness.history.operation import Operation
 from harness.history.shown import printable
@@ -30,20 +31,21 @@ from harness.records.explanation import Explanation
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
 from reports.accounts import group_phrase, plain_phrase, runs_phrase, states_among
-from reports.catalogue import halts_on_purpose
+from reports.catalogue import halts_on_purpose, window_of
 from reports.clocks import clock_series
 from reports.columns import columns, rows
 from reports.facts import idle_facts_of_raft, single_facts, tables
-from reports.fault_spans import KINDS, collect_fault_spans
+from reports.fault_counts import FAULT_NAMES, faults_phrase
+from reports.fault_spans import KINDS, collect_fault_spans, crash_point_labels
 from reports.findings import Card, Context, cards
-from reports.guarantees import FAULT_NAMES, faults_phrase, guarantees, of_all_seeds
+from reports.guarantees import guarantees, of_all_seeds
 from reports.incidents import accepted_phrase, excused_checkers, findings_of, incidents
 from reports.merged_logs import logged_lines, merged_logs, with_time_of_line
 from reports.node_log import NodeLog
 from reports.rates import rate_series
 from reports.replica_lanes import PlannedHalt, lanes
 from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
-from reports.services import limit_phrases, service_name, services_phrase
+from reports.services import limit_phrases, service_name, services_phrase, slowdown_phrase
 from reports.short_stories import ShortStory
 from reports.story_chart import story_chart
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
@@ -146,6 +148,8 @@ def render(data: ReportData) -> str:
         service_name=partial(service_name, results),
         proved=guarantees([of_all_seeds(results)]),
         faults=faults_phrase([of_all_seeds(results)]),
+        window=window_of([of_all_seeds(results)]),
+        slowed=slowdown_phrase(results),
         planted=planted_bug(str(results.bug), str(results.compat)),
         capped=CAPPED if any(is_capped(results, card.checker) for card in found) else "",
         search=results.search,
@@ -174,12 +178,17 @@ def render(data: ReportData) -> str:
         kinds_total=len(shown),
         stimuli=needed,
         facts=single_facts(results.facts, without=[*idle, *(one.fact for one in needed)]),
-        tables=tables(results.facts),
+        tables=tables(results.facts, without=_shown_elsewhere(results)),
         checkers=_checkers(checkers, excused_checkers(every), idle),
         events=f"{len(data.trace):,}",
         script="\n".join(_asset(name) for name in SCRIPTS),
         data=_embedded(_charts(data, nodes, end_ns, violations, planned) | {"stories": stories}),
     )
+
+
+def _shown_elsewhere(results: RunResult) -> list[str]:
+    """Return the tables among the facts that other parts of the page show in words."""
+    return ["faults", "crashes_by_point"] if STRUCK in results.facts else []
 
 
 def render_template(template: str, /, **values: Any) -> str:
@@ -224,13 +233,14 @@ def _charts(
 ) -> dict[str, Any]:
     with without_collector():
         all_rows = rows(data.history, end_ns)
+    bands = collect_fault_spans(data.trace, data.history, end_ns, data.results.get(STRUCK))
     return {
         "end_us": max(1, end_ns // 1000),
         "operations": columns(all_rows),
         "rates": rate_series(all_rows, end_ns // 1000),
-        "bands": collect_fault_spans(data.trace, data.history, end_ns),
+        "bands": bands,
         "band_kinds": KINDS,
-        "fault_names": FAULT_NAMES,
+        "fault_names": FAULT_NAMES | crash_point_labels(data.trace),
         "lanes": lanes(
             data.trace, nodes, end_ns, lambda event: any(halt.caused(event) for halt in planned)
         ),

@@ -27,7 +27,7 @@ from cluster.trace import (
     VersionStarted,
 )
 from harness.checkers.invariant_names import DURABLE_WRITES
-from reports.wording import event_phrase
+from reports.wording import STRIKES, event_phrase
 
 APPLIED_POINTS_MAX: Final = 4_000
 """Maximum points of an applied line. Longer lines are thinned, but keep the first and last point of
@@ -233,7 +233,7 @@ class _Builder:
             sign = "planned"
         label = ""
         if isinstance(event, HitPoint):
-            label = event.point
+            label = STRIKES[event.action]
         elif isinstance(event, Halted):
             label = f"halt at {event.index}"
         elif isinstance(event, FalseClaim):

@@ -1,8 +1,18 @@
 """The services of a run in words."""
 
+from collections.abc import Sequence
+from typing import Final
+
 from cluster.node_names import OWN, by_service
 from harness.run_result import DISTURBED, RunResult
 from reports.wording import version_phrase
+
+_NODES_IN: Final = {
+    "sim": "simulated",
+    "local": "as processes",
+    "docker": "with each node in a container",
+    "ssh": "on hosts over SSH",
+}
 
 
 def service_name(results: RunResult, service: str) -> str:
@@ -27,6 +37,22 @@ def services_phrase(results: RunResult) -> str:
     return "; ".join(phrases)
 
 
+def cluster_phrase(runs: Sequence[RunResult]) -> str:
+    """Return what the main job and other runs of its workload have tested; ``""`` for others."""
+    if any(run.system or run.workload != "registry" or not run.world for run in runs):
+        return ""
+    places = ", then ".join(_NODES_IN[run.world] for run in runs)
+    hint = "" if any(run.world == "docker" for run in runs) else "; for containers: --world docker"
+    return f"our Raft store, {places}{hint}"
+
+
+def slowdown_phrase(results: RunResult) -> str:
+    """Return by how much a run was slowed down; ``""`` if it was not."""
+    factor = results.slowdown
+    words = f"this machine is slow or busy, so each second of the run took {factor} real seconds"
+    return words if factor > 1 else ""
+
+
 def limit_phrases(results: RunResult) -> list[str]:
     """Return what a run has not checked or not honoured, and how the machine has affected it."""
     idle = [
@@ -34,10 +60,7 @@ def limit_phrases(results: RunResult) -> list[str]:
         for store in results.idle_stores
     ]
     phrases = [*idle, *results.not_honoured]
-    if results.slowdown > 1:
-        phrases.append(
-            f"this machine is slow, so each second of the run took {results.slowdown} real seconds"
-        )
+    phrases += filter(None, [slowdown_phrase(results)])
     if count := results.facts.get(DISTURBED):
         phrases.append(
             f"runs repeated, since observing their opened files may have made them fail: {count}"

@@ -11,14 +11,6 @@ from reports.wording import fact_amount, fact_name
 
 CAPPED: Final = f"a checker keeps at most {EVIDENCE_MAX} findings"
 
-_LABELS: Final = {
-    "replayed_noops": "replays onto a row that had their epoch or a later one",
-    "acked_sync_writes": "acknowledged synced writes",
-    "lost_sync_writes": "lost synced writes",
-    "installs": "snapshots installed",
-}
-"""The facts whose names do not say enough."""
-
 
 def shown_kinds(results: RunResult) -> list[FindingKind]:
     """Return the kinds of findings of a run; of an invalid one only those that make it so."""
@@ -42,5 +34,5 @@ def totals(summary: Mapping[str, Any]) -> list[tuple[str, str]]:
         parts = value.values() if isinstance(value, Mapping) else [value]
         amount = sum(part for part in parts if type(part) in (int, float))
         if amount and not name.endswith("_ns") and name != "faults":
-            lines.append((fact_amount(name, amount), _LABELS.get(name, fact_name(name))))
+            lines.append((fact_amount(name, amount), fact_name(name)))
     return lines

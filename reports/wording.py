@@ -10,7 +10,10 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.crash_points import point_phrase
 from cluster.trace import (
+    DRIFT_ENDED,
+    LIMIT_LIFTED,
     Appended,
     Applied,
     Armed,
@@ -91,6 +94,28 @@ _FAULTS: Final = {
     "stall": "a stalled thread of",
 }
 
+_FACT_NAMES: Final = {
+    "acked_sync_writes": "acknowledged synced writes",
+    "collisions_halted": "starts of replicas that halted at a collision",
+    "crash_points_hit": "faults at crash points",
+    "entries_replayed_after_kills": "entries replayed after kills",
+    "exact_faults": "exact faults and steps begun",
+    "faults": "changes by the nemesis, undoing included",
+    "installs": "snapshots installed",
+    "kills_before_snapshot": "kills between apply and snapshot",
+    "lost_sync_writes": "lost synced writes",
+    "malformed_halted": "starts of replicas that halted at a malformed entry",
+    "missing_keys_halted": "starts of replicas that halted at a missing key",
+    "registrations_applied": "registrations applied, over all replicas and replays",
+    "replayed_entries": "entries replayed after any restart",
+    "replayed_equal_epochs": "replays of an equal epoch",
+    "replayed_noops": "replays that changed nothing",
+    "replayed_older_epochs": "replays of an older epoch",
+    "rollbacks_halted": "starts of replicas that halted at a rollback",
+    "rollback_replicas": "replicas that halted at a rollback",
+}
+"""The facts whose names do not say what they count."""
+
 _DECISIONS: Final = {
     "noop_entry": "empty entry",
     "configuration": "change of membership",
@@ -153,10 +178,10 @@ def compact(value: Any) -> str:
 
 
 def fact_name(name: str) -> str:
-    """Return ``lost sync writes`` for ``lost_sync_writes``. The unit of a time is shown with its
-    value.
+    """Return what a fact counts: ``leader changes`` for ``leader_changes``. The unit of a time is
+    shown with its value.
     """
-    return name.removesuffix("_ns").replace("_", " ")
+    return _FACT_NAMES.get(name) or name.removesuffix("_ns").replace("_", " ")
 
 
 def fact_amount(name: str, value: Any) -> str:
@@ -357,9 +382,22 @@ def _read(event: ReadAnswered) -> str:
     )
 
 
+STRIKES: Final = {
+    "kill": "kill",
+    "power": "power loss",
+    "stall": "stall",
+    "error": "failure of the store",
+}
+
+
+def strike_phrase(event: HitPoint) -> str:
+    """Return ``kill at the point where a local snapshot is due (snap.trigger)``."""
+    return f"{STRIKES[event.action]} at {point_phrase(event.point)}"
+
+
 def _hit(event: HitPoint) -> str:
-    entry = f" at entry {event.index:,}" if event.index else ""
-    return f"crash point {event.point} hit: {event.action}{entry}"
+    entry = f", with entry {event.index:,}" if event.index else ""
+    return strike_phrase(event) + entry
 
 
 def _work_lost(event: WorkLost) -> str:
@@ -415,7 +453,11 @@ def injection_phrase(operation: Operation) -> str:
         seen = "; ".join(value.get("seen", ()))
         value = " → ".join(value["steps"]) + (f" ({seen})" if seen else "")
     elif isinstance(value, Mapping):
-        value = ", ".join(f"{name} {_plain(part)}" for name, part in value.items() if part)
+        value = ", ".join(
+            f"at {point_phrase(part)}" if name == "point" else f"{name} {_plain(part)}"
+            for name, part in value.items()
+            if part
+        )
     text = f"{fault_name(operation.f)} {_plain(value)}".rstrip()
     return f"{text} ({operation.error})" if operation.error else text
 
@@ -426,13 +468,25 @@ def _plain(value: Any) -> str:
     return value if isinstance(value, str) else compact(value)
 
 
+_UNDONE: Final = {
+    "heal": "the network is healed",
+    "cut-clients": "the clients reach all nodes again",
+    "resume": "goes on after its pause",
+    "disk-heal": "has a good disk",
+    "clock-right": "has a right wall clock",
+    DRIFT_ENDED: "has a clock without drift",
+    LIMIT_LIFTED: "has no limits",
+}
+
+
 def _fault(event: Fault) -> str:
+    if event.action in _UNDONE and not (event.action in _FAULTS and event.target):
+        return _UNDONE[event.action]
+    if event.action == "dropped":
+        return f"faults have dropped {counted(event.amount, 'message')} of the {event.target}"
     if event.action in _FAULTS and event.target:
         return f"fault: {fault_phrase(event)}"
-    amount = [str(event.amount)] if event.amount else []
-    return " ".join(
-        ["fault:", fault_name(event.action), *amount, links_phrase(event.target)]
-    ).rstrip()
+    return f"fault: {fault_name(event.action)} {links_phrase(event.target)}".rstrip()
 
 
 _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
@@ -470,9 +524,11 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     Installed: lambda event: (
         f"installed the snapshot of {event.sender or 'the leader'} at {event.index:,}"
     ),
-    Armed: lambda event: f"crash point {event.point} armed: {event.action}",
+    Armed: lambda event: f"armed for a {STRIKES[event.action]} at {point_phrase(event.point)}",
     HitPoint: _hit,
-    Passed: lambda event: f"passed {event.point} as {ROLES.get(event.role, event.role)}",
+    Passed: lambda event: (
+        f"passed {point_phrase(event.point)} as {ROLES.get(event.role, event.role)}"
+    ),
     FalseClaim: lambda event: (
         f"reported {DURABLE_WRITES.get(event.durable_id, event.durable_id)} as durable below "
         f"{event.path}, but: {event.missing}"

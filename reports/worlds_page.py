@@ -12,8 +12,11 @@ from typing import Final, NamedTuple
 from harness.checkers.checker import UNKNOWN, merge_valid, verdict_word
 from harness.checkers.finding_order import summary as summary_of
 from harness.run_result import Guarantee, Summary
-from reports.guarantees import faults_phrase, guarantees
+from reports.catalogue import window_of
+from reports.fault_counts import faults_phrase
+from reports.guarantees import guarantees
 from reports.page import render_template
+from reports.services import slowdown_phrase
 
 PAGE: Final = "summary.html"
 
@@ -54,6 +57,9 @@ def write_worlds_page(summaries: Sequence[Summary], places: Sequence[str]) -> st
         headline=passed if valid is True else f"With {worst.place}: {worst.reason}.",
         proved=guarantees(summaries) if valid is True else [],
         faults=faults_phrase(summaries),
+        window=window_of(summaries),
+        window_scope=" and ".join(places[: len(summaries)]),
+        slowed=[*filter(None, map(slowdown_phrase, summaries))],
         accepted=accepted,
         parts=parts,
         worst=worst,

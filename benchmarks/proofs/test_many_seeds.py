@@ -34,6 +34,10 @@ from tests.power.test_two_crashes import test_all_schedules_of_a_small_scope_are
 from tests.property.raft.test_membership_random import (
     test_random_changes_of_members_keep_every_invariant,
 )
+from tests.property.test_printed_figures import (
+    test_the_figures_of_a_system_equal_naive_counts,
+    test_the_figures_of_the_cluster_equal_naive_counts,
+)
 from tests.real.test_cuts_of_ext4 import ext4, test_the_model_can_leave_what_ext4_leaves
 from tests.real.test_newer_calls_beside_ext4 import (
     loop,

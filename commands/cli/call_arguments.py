@@ -123,5 +123,7 @@ def _scenario_keys(
     except (NotToml, ScenarioError) as error:
         raise type(error)(located(str(error), file, text)) from None
     keys["zeros"] = written.zeros
+    if written.faults:
+        keys["must_strike"] = written.must_strike
     options = {**absolute_paths(written.options, folder), **settings.get("options", {})}
     return {**keys, **settings, "options": options, "system": found_system(written.system, folder)}

@@ -44,9 +44,16 @@ from reports.accounts import (
     runs_phrase,
 )
 from reports.crash_lines import crash_of_story, first_card
-from reports.guarantees import faults_phrase, guarantee_table, guarantees
+from reports.fault_counts import faults_phrase
+from reports.guarantees import guarantee_table, guarantees
 from reports.incidents import accepted_phrase, incidents
-from reports.services import limit_phrases, service_label, service_name, services_phrase
+from reports.services import (
+    cluster_phrase,
+    limit_phrases,
+    service_label,
+    service_name,
+    services_phrase,
+)
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.wording import counted, options_phrase, version_phrase, versions_phrase, zeros_phrase
 
@@ -252,6 +259,7 @@ def _went_through(summary: Summary) -> list[str]:
     others = [words for words in never if words not in summary.never_yet]
     return [
         *_wrapped("  faults:    ", faults_phrase([summary])),
+        *_wrapped("  cluster:   ", cluster_phrase([summary])),
         *_everyday_lines(summary),
         *_wrapped("  time:      ", summary.thin.get("time", "")),
         *_wrapped("  rests on:  ", happened_phrase(summary.happened)),
@@ -310,6 +318,7 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str 
     whole = len(passed) == len(places)
     lines = [f"VALID  {runs[0].workload}: {where}" if whole else f"passed only with {where}:"]
     lines += [*guarantee_lines(runs), *_wrapped("  faults:    ", faults_phrase(runs))]
+    lines += _wrapped("  cluster:   ", cluster_phrase(runs))
     lines += _accepted_in_short(runs)
     lines += [line for one in runs for line in _allowed_lines(one)]
     lines += _promise(runs[0], verbose=False)

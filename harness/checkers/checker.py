@@ -14,7 +14,7 @@ import msgspec
 
 from cluster.entry_writes import WritesByIncarnation
 from cluster.ledger import LedgerPart
-from cluster.trace import Event
+from cluster.trace import Event, Fault
 from harness.checkers.finding import Finding
 from harness.history.operation import Operation
 from harness.user_files import mistake_in_file, words_of
@@ -77,6 +77,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     ledgers: Mapping[str, Iterable[LedgerPart]] = {}
     entry_writes: WritesByIncarnation = {}
     """What the disks of the reference cluster have seen, if they are simulated or keep a ledger."""
+    unmet_faults: Sequence[Fault] = ()
+    """The faults of its disks that no call has met."""
     is_cut_off: bool = False
 
 

@@ -7,6 +7,7 @@ are described in `harness.checkers.finding`.
 from collections.abc import Sequence
 from typing import Any
 
+from cluster.crash_points import point_phrase
 from cluster.trace import Applied, Event, HitPoint, Started, Stopped
 from harness.checkers.checker import Verdict
 from harness.checkers.finding import STIMULUS, Finding
@@ -52,7 +53,9 @@ class LastCrash:
             self._started_ns[node] = event.at_ns
         elif type(event) is HitPoint:
             self._point[node] = event.point
-            self._texts[node] = f", after {_CRASH_TEXTS[event.action]} at {event.point}"
+            self._texts[node] = (
+                f", after {_CRASH_TEXTS[event.action]} at {point_phrase(event.point)}"
+            )
             if event.action in _FATAL_ACTIONS:
                 self._crashed_incarnation[node] = event.incarnation
         elif (

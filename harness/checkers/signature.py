@@ -16,6 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.backtraces import Crash
+from cluster.crash_points import ALL_POINTS, point_phrase
 from cluster.telling_line import signed_message, without_particulars
 from harness.checkers.finding import Finding
 from harness.checkers.invariant_names import CODES, name_of
@@ -52,12 +53,12 @@ class Cause(msgspec.Struct, frozen=True):
     @property
     def words(self) -> str:
         """The cause as output and pages show it."""
-        return self._text(name_of(self.anomaly))
+        return self._text(name_of(self.anomaly), self._crash_in_words())
 
     @property
     def stored(self) -> str:
         """The cause as results store it, with the code of its invariant."""
-        return self._text(self.anomaly)
+        return self._text(self.anomaly, self.code_point)
 
     def is_shown_by(self, found: Finding) -> bool:
         """Return whether a finding has this cause.
@@ -74,12 +75,16 @@ class Cause(msgspec.Struct, frozen=True):
             and self.code_point in ("", found.crash_point)
         )
 
-    def _text(self, anomaly: str) -> str:
+    def _crash_in_words(self) -> str:
+        is_point = self.code_point in ALL_POINTS
+        return f"a fault at {point_phrase(self.code_point)}" if is_point else self.code_point
+
+    def _text(self, anomaly: str, crash: str) -> str:
         error = with_place(self.message, self.place)
         if self.checker == EXPLORE:
             return f"{anomaly}{BEFORE_MESSAGE}{error}" if error else anomaly
         message = f" ({error})" if self.message else ""
-        after = f", after {self.code_point}" if self.code_point else ""
+        after = f", after {crash}" if crash else ""
         return f"{self.checker}: {anomaly}{message}{after}"
 
 

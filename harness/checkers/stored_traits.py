@@ -110,7 +110,7 @@ _BY_NAME: Final = {
                 "replays of an equal epoch changed nothing",
                 "{replayed_noops} of {replayed_noops}, older epochs included",
             ),
-            Tick("rollbacks halted the replica", "{rollbacks_halted} of {rollbacks_halted}"),
+            Tick("rollbacks halted the replica", "at {rollbacks_halted:start} of replicas"),
         ),
     ),
     "rejoin": Traits(promise="recovery"),
@@ -152,6 +152,10 @@ releases up to 912d6c69. A new checker needs no row.
 
 def stored_traits(name: str, result: Mapping[str, Any]) -> Traits:
     """Return the traits of the checker that has this `name` and `result` in ``results.json``."""
+    if name == "registry" and "rollbacks_committed" not in result.get("facts", ()):
+        result = {
+            "user_defined": result.get("user_defined")
+        }  # its tick called each start a rollback
     with suppress(KeyError, msgspec.ValidationError):
         return msgspec.convert(result["traits"], Traits)
     return DEFAULT_TRAITS if result.get("user_defined") else _BY_NAME.get(name, DEFAULT_TRAITS)

@@ -22,8 +22,8 @@ PROMISES: Final[tuple[Promise, ...]] = get_args(Promise)
 class Tick(NamedTuple):
     """A line in the output of a pass: what has held, and the facts that show it.
 
-    ``{fact}`` stands for the value of a fact, ``{fact:noun}`` for a number with its noun. If the
-    `evidence` begins with zero, the guarantee was not exercised.
+    ``{fact}`` stands for the value of a fact, ``{fact:noun}`` or ``{fact:noun/plural}`` for a
+    number with its noun. If the `evidence` begins with zero, the guarantee was not exercised.
     """
 
     words: str

@@ -52,8 +52,8 @@ def _write_parquet(frame: pd.DataFrame, path: Path) -> None:
 
 def _write_csv(frame: pd.DataFrame, path: Path) -> None:
     times = list(frame.select_dtypes("timedelta").columns)
-    flat = _as_text(frame)
-    for name in times:
+    flat = _as_text(frame.drop(columns=[f"{name}_s" for name in times], errors="ignore"))
+    for name in times:  # so that the seconds stand in the place of their time
         flat[name] = flat[name].dt.total_seconds()
     for name in flat.select_dtypes(exclude=["number", "bool"]).columns:
         cells = flat[name].astype(object)

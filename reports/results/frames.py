@@ -133,6 +133,15 @@ def events_frame(trace: Sequence[Event]) -> pd.DataFrame:
         return pd.DataFrame(columns)
 
 
+def with_seconds(frame: pd.DataFrame) -> pd.DataFrame:
+    """Return `frame` with each time also in seconds, such as ``latency_s`` for ``latency``.
+
+    pandas draws no histogram of a `Timedelta`, and labels its axis in nanoseconds.
+    """
+    times = frame.select_dtypes("timedelta")
+    return frame.assign(**{f"{name}_s": times[name].dt.total_seconds() for name in times})
+
+
 def _pairs(process: Integers, invokes: npt.NDArray[np.bool_]) -> tuple[Integers, Integers]:
     """Return the positions of invocations and completions, row by row; -1 where one is missing."""
     few = len(process) > 0 and -(2**15) <= process.min() <= process.max() < 2**15

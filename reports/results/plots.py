@@ -18,8 +18,8 @@ import numpy.typing as npt
 
 from harness.run_result import RunResult
 from harness.store import replacing
+from reports.fault_counts import FAULT_NAMES
 from reports.findings import Context, cards
-from reports.guarantees import FAULT_NAMES
 from reports.results.run_data import Result, needs_analysis
 from reports.totals import shown_kinds
 

@@ -94,20 +94,20 @@ class Result:
         node, error.
         """
         needs_analysis()
-        from reports.results.frames import operations_frame  # noqa: PLC0415 - imports pandas
+        from reports.results.frames import operations_frame, with_seconds  # noqa: PLC0415 - pandas
 
-        return operations_frame(self._columns)
+        return with_seconds(operations_frame(self._columns))
 
     @cached_property
     def faults(self) -> pd.DataFrame:
         """One row per injected fault: fault, kind, target, started, ended, duration."""
         needs_analysis()
         from reports.fault_spans import collect_fault_spans  # noqa: PLC0415 - only needed here
-        from reports.results.frames import faults_frame  # noqa: PLC0415 - imports pandas
+        from reports.results.frames import faults_frame, with_seconds  # noqa: PLC0415 - pandas
 
-        return faults_frame(
-            collect_fault_spans(self._trace, nemesis_operations(self._columns), self.end_ns)
-        )
+        history, record = nemesis_operations(self._columns), self.data.get("faults_struck")
+        spans = collect_fault_spans(self._trace, history, self.end_ns, record)
+        return with_seconds(faults_frame(spans))
 
     @cached_property
     def events(self) -> pd.DataFrame:
@@ -115,9 +115,9 @@ class Result:
         event's fields.
         """
         needs_analysis()
-        from reports.results.frames import events_frame  # noqa: PLC0415 - imports pandas
+        from reports.results.frames import events_frame, with_seconds  # noqa: PLC0415 - pandas
 
-        return events_frame(self._trace)
+        return with_seconds(events_frame(self._trace))
 
     @property
     def end_ns(self) -> int:

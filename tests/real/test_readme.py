@@ -23,7 +23,7 @@ def shown_after(command: str, page: str = "README.md") -> str:
 
 
 @pytest.mark.second_python
-def test_the_first_command_prints_the_three_guarantees(
+def test_the_first_command_prints_the_kills_and_the_three_guarantees(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With fewer seeds, and on real processes, only the numbers differ."""
@@ -33,7 +33,7 @@ def test_the_first_command_prints_the_three_guarantees(
 
     shown = re.sub(r"\d[\d,]*", "N", shown_after("run"))
     assert re.sub(r"\d[\d,]*", "N", capsys.readouterr().out).startswith(shown)
-    assert (code, shown.count("✓")) == (0, 3)
+    assert (code, shown.count("✓")) == (0, 4)
 
 
 @pytest.mark.second_python

@@ -36,6 +36,7 @@ from cluster.worlds.tape import Stream
 from cluster.worlds.world import World, groups_of
 from harness.checkers.reference.durability.acknowledged import logged_register
 from harness.checkers.reference.registry.checker import RegistryModel
+from harness.checkers.reference.replay_window import ReplayWindow
 from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
 from harness.errors import UserMistake
 from harness.generator import (
@@ -94,6 +95,9 @@ HALT_STRIKES = ("none", "none", "kill-leader", "kill-follower", "power-leader", 
 
 POISONED_DEK, POISONED_EPOCH = 9, 5
 """The new row that a poison entry conflicts with; the load never uses this key."""
+
+AIMED_KILL: Final = "aimed_kill"
+"""The option that adds a kill between apply and snapshot before the poison."""
 
 LAST_WRITE: Final[list[Any]] = ["last", 0]
 """The write after the healing that shows that the cluster is still available."""
@@ -201,6 +205,7 @@ OPTIONS: dict[str, Any] = {
     "deks": Annotated[int, msgspec.Meta(ge=1, le=POISONED_DEK - 1)],
     "put_percent": Percent,
     "rollback": Literal[ROLLBACKS],
+    AIMED_KILL: bool,
 }
 
 
@@ -285,8 +290,11 @@ def _last_write(f: str, key: str) -> Generator:
     It detects a Raft group that is dead after the last fault; reading rows from single nodes would
     still work.
     """
-    again = repeat({"f": f, "value": [key, 0]})
-    return time_limit(RECOVERY_LIMIT_NS + SECOND_NS, delay(_RETRY_NS, until_ok(again)))
+    return _until_ok({"f": f, "value": [key, 0]})
+
+
+def _until_ok(operation: dict[str, Any]) -> Generator:
+    return time_limit(RECOVERY_LIMIT_NS + SECOND_NS, delay(_RETRY_NS, until_ok(repeat(operation))))
 
 
 def _poison(poison: str) -> dict[str, Any]:
@@ -303,6 +311,28 @@ def _poison(poison: str) -> dict[str, Any]:
     if poison == "malformed":
         payload = payload[:-1]
     return {"f": "propose_raw", "value": {"payload": payload.hex()}}
+
+
+def _aimed_kill(nodes: Sequence[str]) -> Generator:
+    """Return the kill of a node that has just applied a registration, and its restart.
+
+    The load has ended, and the death of a follower brings no election. So the log does not grow,
+    and no snapshot of the leader can spare the node from applying that entry again.
+    """
+    order = {
+        "targets": ["follower" if len(nodes) > 1 else "leader"],
+        "point": "eng.after_apply_before_set_applied",
+        "action": "kill",
+        "opcode": OPCODE_REGISTRATION,
+    }
+    # No rollback can choose a row of epoch 0, so it still takes one of the load's.
+    registration = _registration("register", POISONED_DEK, nodes[0], 0)
+    wait = {"f": "await-exit", "value": {"timeout_s": RECOVERY_LIMIT_NS / SECOND_NS}}
+    return phases(
+        nemesis({"f": "arm", "value": order}),
+        clients(_until_ok(registration) if len(nodes) > 1 else once(registration)),
+        nemesis([wait, {"f": "disarm"}, {"f": "start"}, {"f": CATCH_UP}]),
+    )
 
 
 def ending(poison: str, halt_strike: str, groups: int, rollback: str = _NEW_ROW) -> Generatorish:
@@ -350,8 +380,8 @@ def workload(options: Mapping[str, Any]) -> Workload:
     """Return the workload. Raises UserMistake for invalid listed operations.
 
     Options: `poison` (one of `POISONS`), `rollback` (one of `ROLLBACKS`), `halt_strike` (one of
-    `HALT_STRIKES`), `writer_count`, `deks` and `put_percent`; or `operations`, which replace the
-    load.
+    `HALT_STRIKES`), `aimed_kill`, `writer_count`, `deks` and `put_percent`; or `operations`, which
+    replace the load.
     """
     poison = str(options["poison"])
     expected = "" if poison == "none" else poison.split("-", maxsplit=1)[0]
@@ -363,13 +393,17 @@ def workload(options: Mapping[str, Any]) -> Workload:
     read_rows = once({"f": "read-rows"})
     groups = options.get("groups", 1)
     last = [_last_write("write", key_in(group, LAST_WRITE[0], groups)) for group in range(groups)]
+    epilogue = generator(ending(poison, options["halt_strike"], groups, rollback))
+    if options.get(AIMED_KILL):
+        epilogue = phases(_aimed_kill(options["nodes"]), epilogue)
     return Workload(
         name="registry",
         client=RegistryClient(),
         generator=fixed or generator(load.operation),
         final_generator=read_rows if poisoned else phases(*last, read_rows),
-        epilogue=generator(ending(poison, options["halt_strike"], groups, rollback)),
+        epilogue=epilogue,
         checkers=(
+            ReplayWindow(),
             RegistryModel(),
             *shared_checkers(
                 logged_register, may_fail=("propose_raw", "write"), aside=("read-rows",)

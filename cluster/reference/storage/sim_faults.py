@@ -10,40 +10,42 @@ from cluster.reference.storage.disk import DiskFault
 
 
 @dataclass(slots=True)
-class _Rule:
+class Rule:
     """One fault, active for all paths that begin with `prefix`."""
 
     kind: str
     prefix: str
     amount: int = 0
     once: bool = False
+    is_met: bool = False
+    """Whether it has changed the outcome of a call."""
 
 
 class DiskFaults:
     """The active faults; `rules` is empty if there are none."""
 
     def __init__(self) -> None:
-        self.rules: list[_Rule] = []
+        self.rules: list[Rule] = []
 
     def fail_fsync(self, prefix: str, *, once: bool = False) -> None:
         """Fail every fsync below `prefix` with EIO, or only the next one (`once`)."""
-        self.rules.append(_Rule("fsync", prefix, once=once))
+        self.rules.append(Rule("fsync", prefix, once=once))
 
     def fill_up(self, prefix: str, *, kept_bytes: int = 0) -> None:
         """Fail every write below `prefix` with ENOSPC after its first `kept_bytes` bytes."""
-        self.rules.append(_Rule("full", prefix, kept_bytes))
+        self.rules.append(Rule("full", prefix, kept_bytes))
 
     def shorten_reads(self, prefix: str, *, bytes_max: int) -> None:
         """Limit reads below `prefix` to `bytes_max` bytes, as a failing device may do."""
-        self.rules.append(_Rule("read", prefix, bytes_max))
+        self.rules.append(Rule("read", prefix, bytes_max))
 
     def misdirect(self, prefix: str, *, bytes_back: int) -> None:
         """Let the next write below `prefix` land `bytes_back` bytes before its place."""
-        self.rules.append(_Rule("misdirect", prefix, bytes_back, once=True))
+        self.rules.append(Rule("misdirect", prefix, bytes_back, once=True))
 
     def slow_fsync(self, prefix: str, *, extra_ns: int) -> None:
         """Delay every fsync below `prefix` by `extra_ns`."""
-        self.rules.append(_Rule("slow", prefix, extra_ns))
+        self.rules.append(Rule("slow", prefix, extra_ns))
 
     def heal(self) -> None:
         """End all faults; what a failed fsync dropped stays lost."""
@@ -56,8 +58,10 @@ class DiskFaults:
             if not path.startswith(rule.prefix):
                 continue
             if rule.kind == "slow":
+                rule.is_met = True
                 delay_ns += rule.amount
             elif rule.kind == "fsync":
+                rule.is_met = True
                 if rule.once:
                     self.rules.remove(rule)
                 raise DiskFault(errno.EIO, "fsync failed", path)
@@ -67,6 +71,7 @@ class DiskFaults:
         """Return where a write at `offset` of `path` lands."""
         for rule in self.rules:
             if rule.kind == "misdirect" and path.startswith(rule.prefix):
+                rule.is_met = True
                 self.rules.remove(rule)
                 return max(0, offset - rule.amount)
         return offset
@@ -75,6 +80,7 @@ class DiskFaults:
         """Return the part of `data` that can be written to `path`, and whether the disk is full."""
         for rule in self.rules:
             if rule.kind == "full" and path.startswith(rule.prefix):
+                rule.is_met = True
                 return data[: rule.amount], True
         return data, False
 
@@ -82,5 +88,6 @@ class DiskFaults:
         """Return the maximum number of bytes that a read of `length` bytes from `path` returns."""
         for rule in self.rules:
             if rule.kind == "read" and path.startswith(rule.prefix):
+                rule.is_met |= rule.amount < length
                 length = min(length, rule.amount)
         return length

@@ -9,10 +9,9 @@ from itertools import pairwise
 
 from cluster.effects import Effects
 from cluster.trace import Event, Fault, Stopped
+from cluster.worlds.disks.failing_disks import DISK_ERRORS, FailingDisks
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.node import NodeSlot
-
-DISK_ERRORS = ("disk-eio", "disk-full", "disk-small")
 
 
 class EffectWatch:
@@ -26,8 +25,7 @@ class EffectWatch:
         self._here: dict[str, HostOnThisMachine] = {}
         self._syncs_before: dict[str, int] = {}
         """Of the nodes whose files are watched. Those of a compose file have no folder."""
-        self._failing: defaultdict[str, list[tuple[str, int]]] = defaultdict(list)
-        """Node -> each fault of its disk that is in force, and the errors before it."""
+        self._failing = FailingDisks()
 
     async def begin(self) -> None:
         """Note the state before the load."""
@@ -38,17 +36,16 @@ class EffectWatch:
                     self._syncs_before[node] = slot.host.disk.status().syncs
                     await slot.host.watch_files()
 
-    def disk_fails(self, node: str, action: str) -> None:
+    def disk_fails(self, fault: Fault) -> None:
         """Note that a fault of a disk is about to begin."""
-        if node in self._here and action in DISK_ERRORS:
-            self._failing[node].append((action, self._here[node].disk.status().errors))
+        if fault.target in self._here:
+            self._failing.begin(fault, self._here[fault.target].disk.status().errors)
 
     def disk_healed(self, node: str, actions: Collection[str] = DISK_ERRORS) -> None:
         """Note that these faults of a disk have ended."""
-        for action, before in [one for one in self._failing[node] if one[0] in actions]:
-            self._failing[node].remove((action, before))
-            if self._here[node].disk.status().errors == before:
-                self.of[node].unmet.append(action)
+        if self._failing.has_fault(node):
+            errors = self._here[node].disk.status().errors
+            self.of[node].unmet += self._failing.end(node, errors, actions)
 
     async def end(self, trace: Sequence[Event], start_ns: int, now_ns: int) -> None:
         """Complete the effects. The nodes must still run, and have their files open."""

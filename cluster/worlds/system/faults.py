@@ -17,6 +17,7 @@ from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.systems.dependency import Dependency
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
+from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.disks.data_directories import DataDirectories
 from cluster.worlds.message_points import Message, MessageWatch
@@ -108,8 +109,7 @@ class HostFaults(NodeProcesses):
 
     async def disk_fault(self, node: str, fault: DiskFault) -> None:
         """See `DiskFaults`. It is recorded first, because it excuses only what comes later."""
-        self._fault(f"disk-{fault.kind}", node)
-        self.effects.disk_fails(node, f"disk-{fault.kind}")
+        self.effects.disk_fails(self._fault(f"disk-{fault.kind}", node))
         if fault.kind != "slow":
             self._slots[node].mark_log(self._trace[-1].at_ns)
         await self._slots[node].host.disk_fault(fault)
@@ -140,8 +140,7 @@ class HostFaults(NodeProcesses):
     async def limit_disk(self, node: str, disk_bytes: int) -> None:
         """See `DiskLimits`."""
         if disk_bytes:
-            self._fault("disk-small", node)
-            self.effects.disk_fails(node, "disk-small")
+            self.effects.disk_fails(self._fault("disk-small", node))
             self._slots[node].mark_log(self._trace[-1].at_ns)
         await self._slots[node].host.limit_disk(disk_bytes)
         if not disk_bytes:
@@ -205,7 +204,7 @@ class HostFaults(NodeProcesses):
         await slot.host.limit(limits)
         if not limits.memory_bytes:
             slot.memory_limit_end_ns = min(slot.memory_limit_end_ns, time.monotonic_ns())
-        self._fault("limit", node)
+        self._fault(LIMIT_LIFTED if limits == Limits() else "limit", node)
 
     async def limit_files(self, node: str, open_files: int) -> None:
         """See `FileLimits`."""

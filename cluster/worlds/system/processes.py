@@ -377,9 +377,11 @@ class NodeProcesses(WallTimeline):
     def _running_nodes(self, service: str) -> list[Node]:
         return [slot.node for slot in self._slots_of(service) if slot.running]
 
-    def _fault(self, action: str, target: str) -> None:
+    def _fault(self, action: str, target: str) -> Fault:
         node = target if target in self.nodes else ""
-        self._record(Fault(node=node, incarnation=0, action=action, target=target))
+        fault = Fault(node=node, incarnation=0, action=action, target=target)
+        self._record(fault)
+        return fault
 
     def _record(self, event: Event) -> None:
         msgspec.structs.force_setattr(event, "at_ns", self.now_ns())

@@ -15,7 +15,7 @@ from typing import Final, Protocol
 from cluster.systems.dependency import Dependency
 from cluster.systems.last_words import blames_connection
 from cluster.systems.system import Service, System
-from cluster.trace import Event, ExitExcused, Repaired, Stopped
+from cluster.trace import Event, ExitExcused, Fault, Repaired, Stopped
 from cluster.worlds.log_tail import log_tail
 from cluster.worlds.system import readiness
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
@@ -134,13 +134,14 @@ class Recovery(Members):
 
     # -- nodes that others need --------------------------------------------------------------------
 
-    def _fault(self, action: str, target: str) -> None:
-        super()._fault(action, target)
+    def _fault(self, action: str, target: str) -> Fault:
+        fault = super()._fault(action, target)
         if (rules := self.exit_rules) and rules.needs:
             for node in self.nodes:
                 loses_connections = action == "kill-process" and node == target
                 if loses_connections or rules.is_disturbed(node, self._trace):
                     self._note_outage(node, rules)
+        return fault
 
     def _note_outage(self, node: str, rules: ExitRules) -> None:
         is_needed = any(node in needed for needed in rules.needs.values())

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from difflib import SequenceMatcher
 
+from cluster.crash_points import point_phrase
 from cluster.trace import Event, Halted, HitPoint, Installed, RoleChanged, SnapshotTaken, Stopped
 from harness.history.faults import nemesis_invocations
 from harness.history.operation import NEMESIS, Operation
@@ -39,7 +40,7 @@ def similarity_of(one: Sequence[str], other: Sequence[str]) -> float:
 
 def _word(event: Event) -> str:
     if isinstance(event, HitPoint):
-        return f"{event.action} at {event.point} of a {event.role}"
+        return f"{event.action} of a {event.role} at {point_phrase(event.point)}"
     if isinstance(event, RoleChanged):
         return f"{event.node} leads" if event.role == "leader" else ""
     if isinstance(event, Stopped):

@@ -274,6 +274,8 @@ def _scenario(what: str, world: str, changes: Mapping[str, Any], about: PlanCont
         changes = {**changes, "system": found_system(str(changes["system"]), about.folder)}
     if "options" in changes:
         changes = {**changes, "options": absolute_paths(changes["options"], about.folder)}
+    if changes.get("faults"):
+        changes = {"must_strike": True, **changes}
     if what.endswith(".toml"):
         text = about.read(what)
         try:

@@ -15,14 +15,16 @@ from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import ALWAYS, make_plan
 from commands.campaign.reference.world_abilities import ON_THIS_MACHINE
 from commands.campaign.run.outcome import Finished
+from harness.checkers.reference.replay_window import KILLS_IN_WINDOW
 from harness.run_result import RunResult
 from harness.scenario import Scenario
 from workloads.exact import EXACT
+from workloads.reference.registry import AIMED_KILL
 
 _WORKLOAD: Final = "registry"
 
 GUARANTEES: Final = {
-    "replayed_noops": "replays of an equal epoch are no-ops",
+    "replayed_equal_epochs": "replays of an equal epoch are no-ops",
     "rollbacks_halted": "rollbacks halt",
     "acked_sync_writes": "synced writes survive",
 }
@@ -39,7 +41,8 @@ def needed_replays(scenario: Scenario) -> dict[str, int]:
     if scenario.workload != _WORKLOAD:
         return {}
     nemeses = make_plan(scenario, Tape(scenario.seed)).drawn["nemesis"]
-    return {"replayed_entries": 1} if ALWAYS in nemeses else {}
+    needed = {"replayed_entries": 1} if ALWAYS in nemeses else {}
+    return needed | ({KILLS_IN_WINDOW: 1} if scenario.options.get(AIMED_KILL) else {})
 
 
 def standing_alone(scenario: Scenario) -> Scenario:

@@ -9,20 +9,22 @@ import msgspec
 
 from commands.campaign.reference.guarantees import EARNING, GUARANTEES
 from harness.scenario import Scenario
+from workloads.reference.registry import AIMED_KILL
 
 _EVERY_GUARANTEE: Final[dict[str, Any]] = {
-    "options": EARNING,
+    "options": {**EARNING, AIMED_KILL: True},
     "stimuli": {"replayed_registrations": 1, **dict.fromkeys(GUARANTEES, 1), "crash_points_hit": 1},
 }
 
 
 MAIN_JOB: Final = {
-    "sim": {"options": {"stress_disks": True}},
+    "sim": {"options": {"stress_disks": True, AIMED_KILL: True}},
     "local": {**_EVERY_GUARANTEE, "time_limit_s": 8.0},  # part of everybody's first command
     **dict.fromkeys(("docker", "ssh"), _EVERY_GUARANTEE),
 }
 """World -> further defaults of ``reprise run`` without a workload.
 
+Each part aims a kill between apply and snapshot, and needs one for a pass (`needed_replays`).
 On real processes one run must itself show every guarantee: replays without effect, a rollback that
 halts, and synced writes that survive. In simulation many seeds do so together, with small log
 segments and with failing disks: a write whose fsync has failed must not be acknowledged.

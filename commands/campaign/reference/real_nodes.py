@@ -77,6 +77,7 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
         draws=tape.draws(),
         ledgers=world.ledgers(),
         entry_writes=writes_in(world.ledgers()),
+        unmet_faults=world.unmet_faults,
         fingerprint="",
         duration_ns=world.now_ns(),
         **slowed,

@@ -120,6 +120,7 @@ def simulate_plan(
         raft=_Online(invariants),
         draws=tape.draws(),
         entry_writes=world.entry_writes,
+        unmet_faults=world.unmet_faults(),
         fingerprint=_fingerprint(world, journal.operations),
         duration_ns=world.now_ns(),
         events=world.kernel.events,

@@ -10,7 +10,7 @@ import msgspec
 
 from cluster.entry_writes import WritesByIncarnation
 from cluster.ledger import LedgerPart
-from cluster.trace import Backtrace, Event
+from cluster.trace import Backtrace, Event, Fault
 from cluster.worlds.world import World
 from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used, keep_project
@@ -20,6 +20,7 @@ from harness.checkers.acceptance import EVERY_CAUSE, MASKED, Acceptance
 from harness.checkers.checker import Checker, Run
 from harness.checkers.composition import compose_checkers
 from harness.checkers.run.cut_off import Unfinished
+from harness.checkers.run.struck_faults import struck_faults
 from harness.code_version import environment
 from harness.history.journal import Journal
 from harness.history.operation import Operation
@@ -70,6 +71,7 @@ def judge_run(
     draws: dict[str, list[int]],
     ledgers: Mapping[str, Iterable[LedgerPart]] = MappingProxyType({}),
     entry_writes: WritesByIncarnation = MappingProxyType({}),
+    unmet_faults: Sequence[Fault] = (),
     acceptance: Acceptance | None = None,
     **about_the_run: Any,
 ) -> Finished:
@@ -88,6 +90,7 @@ def judge_run(
         final_state=state,
         ledgers=ledgers,
         entry_writes=entry_writes,
+        unmet_faults=unmet_faults,
         is_cut_off=any(isinstance(one, Unfinished) for one in plan.test.checkers),
     )
     judgement = judge(
@@ -98,6 +101,10 @@ def judge_run(
         harness_error=journal.first_error,
         acceptance=acceptance or Acceptance(scenario.accept),
     )
+    if scenario.must_strike and judgement.valid != "unknown":
+        # Replays and regression tests are made from the stored scenario. After a fix, their crash
+        # point may never come again. An unknown run keeps the key, so that its replay is the same.
+        scenario = msgspec.structs.replace(scenario, must_strike=False)
     finished = Finished(
         scenario=scenario,
         results=results(
@@ -114,6 +121,7 @@ def judge_run(
             compat=scenario.compat,
             environment=environment(),
             notes=[[time_ns, text] for time_ns, text in journal.notes],
+            faults_struck=msgspec.to_builtins(struck_faults(run)),
             **about_the_run,
         ),
         history=journal.operations,

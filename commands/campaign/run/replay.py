@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from cluster.command_name import CALLED
+from cluster.trace import Event, with_first_words
 from commands.campaign.project.copies import ProgramCopy, listed
 from commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
 from commands.campaign.run.outcome import Finished
@@ -92,7 +93,7 @@ def replay(
             ("fingerprint", before.fingerprint == now.fingerprint),
             ("verdict", before.valid == now.valid),
             ("history", history == encoder.encode_lines(finished.history)),
-            ("trace", trace == encoder.encode_lines(finished.trace)),
+            ("trace", trace in _as_stored(finished.trace)),
         )
         if not same
     ]
@@ -120,6 +121,13 @@ def replay(
         "other_causes": others,
         "words": words,
     }
+
+
+def _as_stored(trace: Sequence[Event]) -> Iterator[bytes]:
+    """Yield the file of `trace`, and then the one that an earlier release would have written."""
+    encoder = msgspec.json.Encoder()
+    yield encoder.encode_lines(trace)
+    yield encoder.encode_lines(with_first_words(trace))
 
 
 def another_way(who: str, others: Sequence[str], cause: Cause) -> list[str]:

@@ -21,7 +21,15 @@ from harness.errors import UserMistake
 from harness.generator import SECOND_NS, Generatorish, any_of, nemesis, sleep
 from harness.runner.client import Nemesis
 from harness.runner.test import OVERTIME_NS, Test, Workload, arrange, exact_faults, triggers_of
-from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, At, FaultEntry, Scenario
+from harness.scenario import (
+    ALL_NEMESES,
+    NO_NEMESIS,
+    STRUCK_RULES,
+    SURVIVABLE,
+    At,
+    FaultEntry,
+    Scenario,
+)
 from nemesis.catalogue import (
     NEED_NOT_SURVIVE,
     NEMESES,
@@ -175,6 +183,8 @@ def make_test(
     """
     exact = exact_faults(scenario.faults) if scenario.faults else None
     limit_ns = round(scenario.time_limit_s * SECOND_NS)
+    must_strike = scenario.must_strike and scenario.rules >= STRUCK_RULES
+    exact_faults_checker = ExactFaults(scenario.faults, must_strike=must_strike)
     opening: Sequence[Generatorish] = ()
     if scenario.drawn.kind and faults.outlasts and not scenario.faults:
         # A slow first answer must not use up a short seed.
@@ -206,7 +216,7 @@ def make_test(
         checkers=compose_checkers(
             [
                 *workload.checkers,
-                *([ExactFaults(scenario.faults)] if scenario.faults else ()),
+                *([exact_faults_checker] if scenario.faults else ()),
                 *([NamedFaults(strikes)] if strikes else ()),
                 *([EpisodeFacts()] if faults.outlasts else ()),
                 *([clocks] if "realtime" in faults.needs else ()),

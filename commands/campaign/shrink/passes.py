@@ -34,6 +34,7 @@ CALM: dict[str, Any] = {
     "delay_min_ms": 1,
     "delay_max_ms": 1,
     "poison": "none",
+    "aimed_kill": False,
     "rollback": "at-once",
     "halt_strike": "none",
     "insists": False,

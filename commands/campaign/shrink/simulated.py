@@ -57,7 +57,7 @@ from harness.records.failure_cause import fails_for
 from harness.records.shrunk import FailureRate, Shrunk
 from harness.run_result import RunResult
 from harness.scenario import Scenario, dump_scenario
-from reports.guarantees import fault_count
+from reports.fault_counts import fault_count
 
 SEEDS = (1, 3)
 """Seeds for each candidate, round by round."""

@@ -32,7 +32,7 @@ from harness.history.operation import NEMESIS
 from harness.records.shrunk import FailureRate, shrunk_run
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
-from reports.guarantees import fault_count
+from reports.fault_counts import fault_count
 
 IN_A_ROW = 3
 """Failures without a miss that a smaller scenario needs; two more for a miss. A scenario that fails

@@ -15,8 +15,8 @@ from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.checkers.stored_traits import stored_traits
 from harness.history.operation import NEMESIS, Operation
 from harness.run_result import RunResult
+from reports.fault_counts import fault_count
 from reports.finding_operations import named_operations
-from reports.guarantees import fault_count
 
 UNCHECKED: Final = "unchecked"
 """In the final state of a container of which nothing tells whether it serves."""

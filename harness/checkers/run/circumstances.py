@@ -19,7 +19,7 @@ from cluster.trace import Event, Fault, Repaired, Stopped, WorkLost, ZerosLeft
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.disk_faults import is_disk_fault, is_file_damage
 from harness.checkers.finding import Finding
-from harness.checkers.run.crash_facts import failed_stops
+from harness.checkers.run.struck_faults import failed_stops
 from harness.checkers.traits import traits_of
 from harness.history.operation import Operation
 from harness.history.paired import NEVER, Paired, paired

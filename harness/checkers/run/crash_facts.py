@@ -5,7 +5,7 @@ happened.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from cluster.node_names import service_of
@@ -15,7 +15,6 @@ from cluster.trace import (
     Halted,
     HitPoint,
     Installed,
-    Reconfigured,
     RoleChanged,
     SnapshotTaken,
     Started,
@@ -29,23 +28,26 @@ from harness.checkers.run.fault_effects import (
     WITHOUT_EFFECT,
     WRITES_TORN,
     effects_of,
-    idle_cuts,
     without_effect,
+)
+from harness.checkers.run.paired_faults import is_fault
+from harness.checkers.run.struck_faults import (
+    AT_POINT_ONLY,
+    AT_POINTS,
+    CRASHES,
+    MEMBERSHIP_CHANGE,
+    STRUCK,
+    struck_counts,
+    struck_faults,
 )
 from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Traits
 
-_EXIT_FACTS = {
-    "kill": "kills",
-    "power": "power_losses",
-    "halt": "halted_exits",
-    "error": "error_exits",
-}
-
+_EXIT_FACTS = {"halt": "halted_exits", "error": "error_exits"}
 
 KINDS_OF_FAULT = {
-    "kill": ("kills",),
-    "power": ("power_losses",),
+    "kill": ("kill",),
+    "power": ("power",),
     "pause": ("pause",),
     "partition": ("cut",),
     "packet": ("degrade",),
@@ -55,7 +57,7 @@ KINDS_OF_FAULT = {
     "disk": ("disk-eio", "disk-full", "disk-short", "disk-small"),
     "damage": ("disk-flip",),
 }
-"""Nemesis -> the facts, or entries of the fact ``faults``, that count its kind of fault."""
+"""Nemesis -> the names of its kind of fault in the record of `struck_faults`."""
 _IN_VAIN = {
     "partition": "no partition had an effect: none separated nodes that talk to each other",
     "disk": "no call got an error of its disk: nothing was written or synced while it failed",
@@ -68,7 +70,7 @@ def struck_kinds(facts: Mapping[str, Any]) -> set[str]:
     """Return the nemeses whose kind of fault a run or a search with these `facts` has had,
     whichever nemesis made it.
     """
-    counts = {**facts, **facts.get("faults", {})}
+    counts = struck_counts(facts)
     seen = {name for name, own in KINDS_OF_FAULT.items() if any(map(counts.get, own))}
     return seen | {name for name, count in facts.get("named_faults", {}).items() if count}
 
@@ -83,13 +85,17 @@ def has_struck_alike(facts: Mapping[str, Any], failed: Mapping[str, Any]) -> boo
     def crash_points(of: Mapping[str, Any]) -> int:
         return int(of.get("disk_crashes", 0) + sum(of.get("crash_points_hit", {}).values()))
 
-    has_all_kinds = struck_kinds(facts) >= struck_kinds(failed)
+    kinds = struck_kinds(facts)
+    if STRUCK not in failed and STRUCK in facts:
+        # Earlier releases also counted the correction of a clock, and disks that failed no call.
+        kinds |= {"clock", *kinds_without_effect(facts)}
+    has_all_kinds = kinds >= struck_kinds(failed)
     return has_all_kinds and crash_points(facts) >= crash_points(failed)
 
 
 def kinds_without_effect(facts: Mapping[str, Any]) -> list[str]:
     """Return the nemeses whose kind of fault was made, but never with an effect."""
-    idle, faults = facts.get(WITHOUT_EFFECT, {}), facts.get("faults", {})
+    idle, faults = facts.get(WITHOUT_EFFECT, {}), struck_counts(facts)
     return [
         name
         for name, own in KINDS_OF_FAULT.items()
@@ -103,18 +109,6 @@ def in_vain(facts: Mapping[str, Any]) -> list[str]:
     if facts.get(WITHOUT_EFFECT, {}).get(TEAR) and not facts.get(WRITES_TORN):
         kinds.append(TEAR)
     return [_IN_VAIN[kind] for kind in kinds]
-
-
-def failed_stops(trace: Iterable[Event]) -> Iterator[Fault]:
-    """Yield each request for a clean stop whose process was killed or lost its power instead."""
-    asked: dict[str, Fault] = {}
-    for event in trace:
-        if isinstance(event, Fault) and event.action == "clean-stop":
-            asked[event.node] = event
-        elif isinstance(event, Stopped):
-            request = asked.pop(event.node, None)
-            if request is not None and event.cause != "stop":
-                yield request
 
 
 class CrashFacts:
@@ -133,16 +127,15 @@ class CrashFacts:
         """
         counts = Counter(dict.fromkeys(_FACTS, 0))
         points: Counter[str] = Counter()
-        faults: Counter[str] = Counter()
+        undone: Counter[str] = Counter()
         started: dict[tuple[str, int], int] = {}
-        changed: dict[tuple[int, int], None] = {}
         joining = dict(joined_by_change(run.trace))
         events = rare_events(run.trace)
         counts["leader_changes"] = _leader_changes(events)
         for event in events:
             if isinstance(event, HitPoint):
                 points[event.point] += 1
-            elif isinstance(event, Stopped):
+            elif isinstance(event, Stopped) and event.cause not in CRASHES:
                 counts[_EXIT_FACTS.get(event.cause, "clean_stops")] += 1
             elif isinstance(event, Started):
                 first = started.setdefault((event.node, event.group), event.incarnation)
@@ -156,42 +149,47 @@ class CrashFacts:
                 if (event.node, event.group) in joining:
                     del joining[event.node, event.group]
                     counts["joins_by_snapshot"] += 1
-            elif isinstance(event, Reconfigured):
-                if event.applied and not event.outgoing:
-                    changed[event.group, event.index] = None
             elif isinstance(event, Transferred):
                 counts["leader_transfers"] += 1
             elif isinstance(event, Halted):
                 counts["halts"] += 1
-            elif isinstance(event, Fault):
-                if event.action == "dropped":
-                    counts["packets_dropped"] += event.amount
-                else:
-                    faults[event.action] += 1
-                counts["links_cut"] += len(event.target.split()) if event.action == "cut" else 0
-        faults.subtract(one.action for one in failed_stops(events))
-        counts["membership_changes"] = len(changed)
-        facts: dict[str, Any] = dict(counts)
-        facts["crash_points_hit"] = dict(sorted(points.items()))
-        facts["faults"] = dict(sorted(faults.items()))
-        return Verdict(valid=True, facts=_by_effect(facts, run))
+            elif isinstance(event, Fault) and event.action == "dropped":
+                counts["packets_dropped"] += event.amount
+            elif isinstance(event, Fault) and not is_fault(event.action):
+                undone[event.action] += 1
+        facts = {**counts, "crash_points_hit": dict(sorted(points.items()))}
+        return Verdict(valid=True, facts=facts | _of_faults(run, undone))
 
 
-def _by_effect(facts: dict[str, Any], run: Run) -> dict[str, Any]:
-    """Return `facts` with the faults that had no effect in a table of their own."""
-    if torn := sum(one.writes_torn for one in effects_of(run).values()):
-        facts = {**facts, WRITES_TORN: torn}
-    if not (idle := without_effect(run)):
-        return facts
-    return {
-        **facts,
-        "faults": dict(Counter(facts["faults"]) - idle),
-        "links_cut": facts["links_cut"] - sum(len(one.target.split()) for one in idle_cuts(run)),
-        WITHOUT_EFFECT: dict(sorted(idle.items())),
+def _of_faults(run: Run, undone: Counter[str]) -> dict[str, Any]:
+    """Return the facts that count the faults which struck, and those which had no effect.
+
+    The table ``faults`` has the `Fault` events among them, and the actions that have `undone` some.
+    """
+    record = struck_faults(run)
+    struck = Counter(fault.fault for fault in record)
+    of_other_events = {*CRASHES, *AT_POINT_ONLY.values(), MEMBERSHIP_CHANGE}
+    of_world = {name: count for name, count in struck.items() if name not in of_other_events}
+    at_points = Counter(fault.fault for fault in record if fault.point and fault.fault in CRASHES)
+    facts = {
+        "kills": struck["kill"],
+        "power_losses": struck["power"],
+        "membership_changes": struck[MEMBERSHIP_CHANGE],
+        "links_cut": sum(len(fault.target.split()) for fault in record if fault.fault == "cut"),
+        "faults": dict(sorted((of_world | undone).items())),
+        STRUCK: dict(sorted(struck.items())),
     }
+    optional = {
+        AT_POINTS: dict(at_points),
+        WRITES_TORN: sum(effects.writes_torn for effects in effects_of(run).values()),
+        WITHOUT_EFFECT: dict(sorted(without_effect(run).items())),
+    }
+    return facts | {name: value for name, value in optional.items() if value}
 
 
 _FACTS = (
+    "kills",
+    "power_losses",
     *_EXIT_FACTS.values(),
     "clean_stops",
     "halts",

@@ -1,59 +1,61 @@
-"""Checks that every exact fault of the scenario was injected.
+"""Checks that every exact fault of the scenario was injected, and has struck.
 
-An exact fault waits for a time or an operation. If the run ends before that, nothing was broken and
-a pass would mean nothing: the verdict is unknown. Other checkers judge what the fault did.
+An exact fault waits for a time or an operation. If the run ends before that, or the fault then hits
+nothing, a pass would mean nothing: the verdict is unknown. Other checkers judge what the fault did.
 """
 
 from collections.abc import Sequence
 
+from cluster.crash_points import point_phrase
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
+from harness.checkers.run.missed_faults import begun_faults, why_missed
+from harness.checkers.run.struck_faults import struck_faults
 from harness.checkers.traits import Traits
 from harness.fault_names import fault_name, shown_word
-from harness.history.operation import NEMESIS, Operation
+from harness.history.operation import Operation
 from harness.scenario import THERE, After, At, FaultEntry, InOrder
 from harness.triggers import Trigger, conditions_of
 
 
 class ExactFaults:
-    """Returns unknown if a fault of the scenario was never invoked."""
+    """Returns unknown if a fault of the scenario was never invoked, or, if they `must_strike`, had
+    no effect.
+    """
 
     name = "exact-faults"
     traits = Traits(promise="none")
 
-    def __init__(self, faults: Sequence[FaultEntry]) -> None:
+    def __init__(self, faults: Sequence[FaultEntry], *, must_strike: bool = False) -> None:
         self._faults = faults
+        self._must_strike = must_strike
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the fact ``exact_faults`` counts the faults that were invoked."""
-        invocations = _invocations(run.history)
-        missing = []
-        for fault in self._faults:
-            found = next(
-                (invocation for invocation in invocations if _is_invocation_of(fault, *invocation)),
-                None,
-            )
+        left = begun_faults(run.history, struck_faults(run) if self._must_strike else ())
+        invoked = 0
+        reasons = []
+        for number, fault in enumerate(self._faults):
+            found = next((each for each in left if _is_invocation_of(fault, each.invocation)), None)
             if found is None:
-                missing.append(fault)
-            else:
-                invocations.remove(found)
-        evidence = [finding(self.name, "stimulus", _missing_fault_text(fault)) for fault in missing]
-        facts = {"exact_faults": len(self._faults) - len(missing)}
-        return Verdict(valid="unknown" if missing else True, facts=facts, evidence=evidence)
+                reasons.append(_missing_fault_text(fault))
+                continue
+            left.remove(found)
+            invoked += 1
+            if self._must_strike and (why := why_missed(found)):
+                reasons.append(f"faults[{number}], {_fault_text(fault)}, never struck: {why}")
+        return Verdict(
+            valid="unknown" if reasons else True,
+            facts={"exact_faults": invoked},
+            evidence=[finding(self.name, "stimulus", reason) for reason in reasons],
+        )
 
 
-def _invocations(history: Sequence[Operation]) -> list[tuple[str, object]]:
-    """Return (f, value) of each nemesis invocation. The nemesis does one thing at a time, so every
-    second operation is a completion.
-    """
-    operations = [operation for operation in history if operation.process == NEMESIS]
-    return [(operation.f, operation.value) for operation in operations[::2]]
-
-
-def _is_invocation_of(fault: FaultEntry, f: str, value: object) -> bool:
+def _is_invocation_of(fault: FaultEntry, invocation: Operation) -> bool:
     """Return whether an invocation belongs to `fault`; the node that ``there`` stands for is only
     known during the run.
     """
+    f, value = invocation.f, invocation.value
     wanted = {"targets": fault.targets, **fault.value}
     if f != fault.f or not isinstance(value, dict) or THERE not in fault.targets:
         return (f, value) == (fault.f, wanted)
@@ -63,6 +65,14 @@ def _is_invocation_of(fault: FaultEntry, f: str, value: object) -> bool:
         and len(targets) == len(fault.targets)
         and all(word in (THERE, one) for word, one in zip(fault.targets, targets, strict=True))
     )
+
+
+def _fault_text(fault: FaultEntry) -> str:
+    """Return a fault as its user wrote it: ``'kill' of n1``."""
+    words = repr(fault_name(fault.f)) + (f" of {', '.join(fault.targets)}" if fault.targets else "")
+    if point := fault.value.get("point"):
+        words += f" with the action {fault.value.get('action', 'kill')} at {point_phrase(point)}"
+    return words
 
 
 def _missing_fault_text(fault: FaultEntry) -> str:

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from cluster.trace import Event, Fault, Stopped
+from cluster.trace import LIMIT_LIFTED, Event, Fault, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding, obstructed
 from harness.checkers.run.rejoin import broken_at
@@ -24,7 +24,15 @@ TOO_SLOW: Final = "it did not end in time; raise final_timeout_s"
 """The error of a command that was killed although no fault was left."""
 
 _OF_THE_LOAD: Final = ("parallel_driver_", "serial_driver_", "singleton_driver_", "anytime_")
-_NO_FAULTS: Final = ("heal", "resume", "disk-heal", "clock-right", "dropped", "cut-clients")
+_NO_FAULTS: Final = (
+    "heal",
+    "resume",
+    "disk-heal",
+    "clock-right",
+    "dropped",
+    "cut-clients",
+    LIMIT_LIFTED,
+)
 """The last one cuts off this machine, where no command runs."""
 
 

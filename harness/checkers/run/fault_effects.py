@@ -1,4 +1,4 @@
-"""Reads from the final state of a run which of its faults had no effect (`cluster.effects`)."""
+"""Reads which faults of a run had no effect, from what its world has seen (`cluster.effects`)."""
 
 from collections import Counter
 
@@ -41,10 +41,15 @@ def idle_cuts(run: Run) -> list[Fault]:
     return [one for one in cuts if not any(map(talk, one.target.split()))]
 
 
+def idle_faults(run: Run) -> list[Fault]:
+    """Return the events of the faults that had no effect."""
+    unmet = [fault for effects in effects_of(run).values() for fault in effects.unmet]
+    return [*idle_cuts(run), *unmet, *run.unmet_faults]
+
+
 def without_effect(run: Run) -> Counter[str]:
     """Return how many faults had no effect, by their action or as `TEAR`."""
-    counts = Counter(cut=len(idle_cuts(run)))
+    counts = Counter(fault.action for fault in idle_faults(run))
     for effects in effects_of(run).values():
-        counts.update(effects.unmet)
         counts[TEAR] += effects.tears_armed - effects.writes_torn
     return +counts

@@ -72,7 +72,7 @@ def _why_in_vain(name: str, run: Run) -> str:
     effects = effects_of(run).values()
     if name == "partition" and all(one.peers == [] for one in effects):
         return "the nodes never talk over the network; let them use node.address, or leave it out"
-    if name == "disk" and not any(map(may_use_disk, effects)):
+    if name == "disk" and effects and not any(map(may_use_disk, effects)):
         return "no node writes its data to its disk; let them use node.data, or leave it out"
     return ""
 

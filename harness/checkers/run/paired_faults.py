@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.trace import Event, Fault, Started, Stopped
+from cluster.trace import DRIFT_ENDED, LIMIT_LIFTED, Event, Fault, Started, Stopped
 from harness.checkers.disk_faults import is_file_damage
 
 _KIND_OF_WORD: Final = {
@@ -45,21 +45,23 @@ ENDING: Final = {
     "disk-heal": "disk",
     "reset-clocks": "clock",
     "clock-right": "clock",
+    DRIFT_ENDED: "clock",
 }
 """Action that ends spans -> their kind. Those in `OF_TARGET` end only spans of their target."""
 
-OF_TARGET: Final = frozenset({"resume", "start", "clock-right", "disk-heal"})
+OF_TARGET: Final = frozenset({"resume", "start", "clock-right", DRIFT_ENDED, "disk-heal"})
 LASTING: Final = frozenset({"processes", "network", "disk", "clock"})
-_CUTS: Final = frozenset({"cut", "cut-clients"})
+CUTS: Final = frozenset({"cut", "cut-clients"})
 """Actions that replace the earlier one of their name."""
 IGNORED: Final = frozenset({"dropped"})
 """Counts of a fault's effects; the fault itself has a span."""
+_NO_FAULTS: Final = frozenset({*ENDING, *IGNORED, LIMIT_LIFTED, "catch-up", "disarm"})
 
 
 def is_fault(action: str) -> bool:
     """Return whether an action of a world injects a fault, and does not undo one."""
     name = action.replace("_", "-")
-    return name not in {*ENDING, *IGNORED, "catch-up", "disarm"} and not name.startswith("stop-")
+    return name not in _NO_FAULTS and not name.startswith("stop-")
 
 
 def is_lasting(name: str) -> bool:
@@ -122,7 +124,7 @@ def _ends(event: Event, begin: Event) -> bool:
         target = event.target if name in OF_TARGET else ""
         hit = kind == kind_of(_name(begin)) and target in ("", begin.target)
         return hit and not is_file_damage(begin)
-    return name == _name(begin) and (name in _CUTS or event.target == begin.target)
+    return name == _name(begin) and (name in CUTS or event.target == begin.target)
 
 
 def _name(fault: Fault) -> str:
@@ -130,7 +132,7 @@ def _name(fault: Fault) -> str:
 
 
 def _is_empty_cut(fault: Fault) -> bool:
-    return _name(fault) in _CUTS and not fault.target
+    return _name(fault) in CUTS and not fault.target
 
 
 def kind_of(name: str) -> str:

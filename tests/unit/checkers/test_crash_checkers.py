@@ -3,6 +3,7 @@
 import pytest
 from checker_traces import ROLLBACK, TraceBuilder, invariants, registration
 
+from cluster.crash_points import point_phrase
 from cluster.reference.encryption.payloads import encode_registration
 from cluster.reference.machine.entries import encode_entry
 from cluster.reference.machine.kv_requests import KvRequest, encode_batch
@@ -126,7 +127,7 @@ def test_a_failure_does_not_hide_the_kill_that_follows():
     builder.stop("n2", "halt", 78)
     for event in builder.events:
         crashes.observe(event)
-    assert crashes.words("n2") == ", after a failure at reg.get_error"
+    assert crashes.words("n2") == f", after a failure at {point_phrase('reg.get_error')}"
     builder.stop("n2", "power")
     crashes.observe(builder.events[-1])
     assert crashes.words("n2") == ", after a power loss"

@@ -110,7 +110,7 @@ def test_a_cut_counts_between_nodes_that_may_talk(peers, count, valid):
 @pytest.mark.parametrize(("met", "never"), [(0, 2), (1, 0)])
 def test_errors_and_tears_stand_under_never_until_one_has_had_an_effect(met, never):
     """Each was tried twice."""
-    node = Effects(unmet=["disk-eio"] * (2 - met), tears_armed=2, writes_torn=met)
+    node = Effects(unmet=[fault(1, "disk-eio", "n1")] * (2 - met), tears_armed=2, writes_torn=met)
     facts = CrashFacts().check(run_with(node, trace=[fault(1, "disk-eio", "n1")] * 2)).facts
     assert facts["faults"].get("disk-eio", 0) == met
     assert facts["faults_without_effect"] == {"disk-eio": 2 - met, "tear": 2 - met}

@@ -44,7 +44,10 @@ def test_a_finding_is_stored_by_code_and_shown_by_name(given: str) -> None:
     results = {"valid": False, "checkers": {"registry": {"valid": False, "evidence": [found]}}}
 
     assert cause_of(results) == "registry: I1, after reg.after_set"
-    assert main_cause(results).words == "registry: replay-changes-nothing, after reg.after_set"
+    assert main_cause(results).words == (
+        "registry: replay-changes-nothing, after a fault at "
+        "the point where the row of a registration is durable (reg.after_set)"
+    )
 
 
 @pytest.mark.parametrize("cause", ["isolation: G1c", "raft: log matching", "set, stimuli: unknown"])

@@ -39,7 +39,7 @@ def test_main_events_are_in_order() -> None:
     assert main_events(_HISTORY, _TRACE) == [
         "n1 leads",
         "fault kill",
-        "kill at wal.after_fsync of a leader",
+        "kill of a leader at the point where a log frame has just become durable (wal.after_fsync)",
         "add ok",
     ]
 

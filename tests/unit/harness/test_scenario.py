@@ -67,6 +67,7 @@ def test_a_full_scenario_is_read() -> None:
     assert load_scenario(text, KNOWN) == Scenario(
         workload="crash-replay",
         name="nightly",
+        must_strike=True,
         world="local",
         nodes=3,
         concurrency=6,

@@ -159,7 +159,7 @@ def test_a_skew_may_stay() -> None:
         fault("skew", "n1", drift_ppm=100_000), fault("skew", "n1", after_s=2.0, drift_ppm=0)
     )
 
-    assert reported(done)[:2] == [("clock-rate", "n1"), ("clock-rate", "n1")]
+    assert reported(done)[:2] == [("clock-rate", "n1"), ("clock-rate-reset", "n1")]
 
 
 def test_a_flipped_bit_in_the_log_is_refused_by_its_node() -> None:

@@ -14,7 +14,8 @@ from harness.checkers.evidence import EVIDENCE_MAX
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from reports.accounts import happened_phrase
-from reports.guarantees import faults_phrase, guarantees
+from reports.fault_counts import faults_phrase
+from reports.guarantees import guarantees
 from workloads.catalogue import ON_REFERENCE
 
 

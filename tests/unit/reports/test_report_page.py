@@ -87,8 +87,8 @@ def test_unknown_run_says_what_is_missing() -> None:
     page = words(render(synthetic_run("unknown")))
 
     assert (
-        "Inconclusive: too little happened for a pass (too few replayed noops, "
-        "crash points hit, restarts)."
+        "Inconclusive: too little happened for a pass (too few replays that changed nothing, "
+        "faults at crash points, restarts)."
     ) in page
     assert page.count("missing, 1 needed") == 3
 

@@ -499,7 +499,7 @@ class TestFacts:
         )
 
         assert [(fact.name, fact.value, fact.nothing) for fact in facts] == [
-            ("acked sync writes", "1,200", False),
+            ("acknowledged synced writes", "1,200", False),
             ("healed at", "7 ms", False),
             ("kills", "0", True),
         ]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster.crash_points import point_phrase
 from harness.history.operation import Operation
 from reports.shrink_page import run_events
 
@@ -29,7 +30,7 @@ def test_a_fault_is_one_line_with_what_it_did() -> None:
     lines = run_events(history, [])
 
     assert [(line.at, line.text) for line in lines] == [
-        ("0.001 s", "crash-point point eng.after_resolve, nth 1"),
+        ("0.001 s", f"crash-point at {point_phrase('eng.after_resolve')}, nth 1"),
         ("0.002 s", "read invoked"),
         ("0.005 s", "resume nodes n1 n2"),
         ("0.007 s", "heal"),

@@ -199,7 +199,7 @@ def test_the_page_of_two_worlds_has_the_sums_of_the_terminal(
 
     page, printed = Path(path).read_text(), capsys.readouterr().out
     assert f">{word}</h1>" in page
-    assert ("208 of 208" in page) is ("208 of 208" in printed) is (word == "Valid")
+    assert ("208 starts" in page) is ("208 starts" in printed) is (word == "Valid")
     assert page.count('href="report.html"') == len(verdicts)
     assert path in printed
 

@@ -6,7 +6,7 @@ from commands.campaign.shrink.passes import EPISODE_STEPS
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule
 from harness.run_result import RunResult
 from harness.scenario import At, FaultEntry, Scenario
-from reports.guarantees import fault_count
+from reports.fault_counts import fault_count
 
 RENAME = "arm-disk all kill after rename state 1"
 STEPS = ["sleep 100", "kill all", "sleep 20", "power n1", RENAME, "await-crash", "sleep 3"]

@@ -76,5 +76,5 @@ def test_a_mistake_in_an_imported_module_names_its_line(tmp_path):
 
 def test_a_file_named_after_its_library_does_not_import_itself(tmp_path):
     """The advice is to install the library."""
-    with pytest.raises(UserMistake, match=r"pip install .*db$"):
+    with pytest.raises(UserMistake, match=r"No module named 'db'; to install"):
         load_module(project(tmp_path, db="import db"))

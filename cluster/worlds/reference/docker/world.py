@@ -18,6 +18,7 @@ import msgspec
 
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.process_config import LinkCuts
+from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.limits import GroupLimits, group_of
 from cluster.worlds.network.faults import HostNetwork
@@ -106,7 +107,7 @@ class DockerWorld(SameHostWorld):
     async def limit(self, node: str, limits: Limits) -> None:
         self._limits[node] = limits
         self._limit(node)
-        self._fault("limit", node)
+        self._fault(LIMIT_LIFTED if limits == Limits() else "limit", node)
 
     def _apply_limits(self, node: str, process: ProcessHandle, limits: Limits) -> None:
         super()._apply_limits(node, process, limits)

@@ -19,8 +19,10 @@ import msgspec
 from cluster.ledger import LedgerPart, LedgerRecord
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.key_file import KEY_VARIABLE
+from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.disks.data_directories import DataDirectories
+from cluster.worlds.disks.failing_disks import FailingDisks
 from cluster.worlds.linux.limits import limit_open_files
 from cluster.worlds.reference.processes.disks import MountedDisks, NodeDisk
 from cluster.worlds.reference.processes.host import ProcessHandle, Site
@@ -98,6 +100,7 @@ class SameHostWorld(ProcessWorld):
         super().__init__(nodes, directory=directory, config=config, options=options, site=site)
         self._surroundings = surroundings
         self._limits: dict[str, Limits] = {}
+        self._failing_disks = FailingDisks()
         self._directories = DataDirectories({n.name: n.directory for n in self._nodes.values()})
         self.capabilities |= {"file-faults", "limit-files"}
         if options.wall_clocks:
@@ -129,12 +132,17 @@ class SameHostWorld(ProcessWorld):
     async def disk_fault(self, node: str, fault: DiskFault) -> None:
         """See `DiskFaults`. Needs `SameHostOptions.power_disk`."""
         slowed = msgspec.structs.replace(fault, extra_ns=fault.extra_ns * self.slowdown)
+        errors = self._disk_errors(node)
         self._surroundings.disks.fault(node, slowed)
-        self._fault(f"disk-{fault.kind}", node)
+        self._failing_disks.begin(self._fault(f"disk-{fault.kind}", node), errors)
 
     async def disk_heal(self, node: str) -> None:
         self._surroundings.disks.of(node).heal()
+        self.unmet_faults += self._failing_disks.end(node, self._disk_errors(node))
         self._fault("disk-heal", node)
+
+    def _disk_errors(self, node: str) -> int:
+        return self._surroundings.disks.of(node).status().errors
 
     def ledger(self, node: str) -> list[LedgerRecord]:
         """Return all writes, syncs, renames and crash points of a node's mounted disk.
@@ -151,12 +159,17 @@ class SameHostWorld(ProcessWorld):
         limits = self._limits.get(node, Limits())
         self._limits[node] = msgspec.structs.replace(limits, open_files=open_files)
         self._limit(node)
-        self._fault("limit-files", node)
+        self._fault("limit-files" if open_files else LIMIT_LIFTED, node)
 
     async def limit_disk(self, node: str, disk_bytes: int) -> None:
         """See `DiskLimits`. Needs `SameHostOptions.power_disk`."""
+        errors = self._disk_errors(node)
         self._surroundings.disks.of(node).limit(disk_bytes)
-        self._fault("disk-small" if disk_bytes else "disk-heal", node)
+        if disk_bytes:
+            self._failing_disks.begin(self._fault("disk-small", node), errors)
+        else:
+            self.unmet_faults += self._failing_disks.end(node, errors, ["disk-small"])
+            self._fault("disk-heal", node)
 
     def _limit(self, node: str) -> None:
         """Apply a node's limits, if it is running; otherwise its next start does."""

@@ -29,7 +29,7 @@ from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.crash_points import check_order
 from cluster.reference.node.process_config import LinkCuts, ProcessConfig
 from cluster.requests import CrashOrder, Reply, Request
-from cluster.trace import Armed, Event, Fault, HitPoint, Stopped
+from cluster.trace import DRIFT_ENDED, Armed, Event, Fault, HitPoint, Stopped
 from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed, how_to_wait_longer, unknown_exit
 from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.log_excerpt import log_excerpt
@@ -108,6 +108,8 @@ class ProcessWorld(WallTimeline):
         self._cut: tuple[tuple[str, str], ...] = ()
         self._reader = TraceReader(node.trace for node in self._nodes.values())
         self._trace: list[Event] = []
+        self.unmet_faults: list[Fault] = []
+        """The faults of disks that failed no call, where this world can see that."""
 
     def slowness(self) -> int:
         """Return the part of the machine's slowness for which the run's clock does not make up."""
@@ -366,7 +368,7 @@ class ProcessWorld(WallTimeline):
         real = self._nodes[node]
         real.drift_ppm = drift_ppm
         await self._send_clock_rate(real)
-        self._fault("clock-rate", node)
+        self._fault("clock-rate" if drift_ppm else DRIFT_ENDED, node)
 
     async def _send_clock_rate(self, real: NodeRecord) -> None:
         await self._send(real, "clock.rate", {"drift_ppm": real.drift_ppm}, 0)
@@ -438,10 +440,11 @@ class ProcessWorld(WallTimeline):
             capabilities.add("inspect")
         return frozenset(capabilities)
 
-    def _fault(self, action: str, target: str, amount: int = 0) -> None:
+    def _fault(self, action: str, target: str, amount: int = 0) -> Fault:
         node = target if target in self._nodes else ""
         fault = Fault(node=node, incarnation=0, action=action, target=target, amount=amount)
         self._record(fault)
+        return fault
 
     def _record(self, event: Event) -> None:
         msgspec.structs.force_setattr(event, "at_ns", self.now_ns())

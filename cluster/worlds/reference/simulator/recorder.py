@@ -11,7 +11,7 @@ from hashlib import blake2b
 
 import msgspec
 
-from cluster.trace import Applied, Event, Fault
+from cluster.trace import Applied, Event, Fault, with_first_words
 from cluster.worlds.reference.simulator.kernel import Kernel
 from cluster.worlds.reference.simulator.node_slot import NodeSlot
 
@@ -52,11 +52,12 @@ class Recorder:
         for observe in self._observers:
             observe(event)
 
-    def fault(self, action: str, target: str, amount: int = 0) -> None:
+    def fault(self, action: str, target: str, amount: int = 0) -> Fault:
         """Record that the world did `action` to a node or to links; see `Fault`."""
         node = target if target in self._places else ""
         fault = Fault(node=node, incarnation=0, action=action, target=target, amount=amount)
         self.record(fault)
+        return fault
 
     def delivered(self, place: NodeSlot, what: int) -> None:
         """Add the arrival of a message (`what`: its term) or request (its number) to the
@@ -67,5 +68,5 @@ class Recorder:
     def fingerprint(self) -> str:
         """Return a hash of all events and deliveries; equal runs have equal fingerprints."""
         digest = blake2b(self._mix.to_bytes(8, "big", signed=True), digest_size=16)
-        digest.update(msgspec.msgpack.encode(self.trace))
+        digest.update(msgspec.msgpack.encode(with_first_words(self.trace)))
         return digest.hexdigest()

@@ -24,8 +24,9 @@ from cluster.reference.node.replica import Outbox
 from cluster.reference.probe import Crash
 from cluster.reference.raft.messages import Message
 from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.sim_faults import Rule
 from cluster.requests import CrashOrder, Reply
-from cluster.trace import Armed, Event
+from cluster.trace import DRIFT_ENDED, Armed, Event, Fault
 from cluster.worlds.damage import Damager, require_stopped
 from cluster.worlds.reference.simulator.clients import CLIENT, Clients, SimConnection
 from cluster.worlds.reference.simulator.files import SimTree
@@ -139,6 +140,7 @@ class SimWorld:
         self.network = Network(options.link, tape)
         self.entry_writes: dict[tuple[str, int], EntryWrites] = {}
         """(node, incarnation) -> what its disk has seen."""
+        self._disk_faults: list[tuple[Fault, Rule]] = []
         self._config = config
         self._parts = parts
         self._options = options
@@ -370,7 +372,7 @@ class SimWorld:
         slot = self._slots[node]
         slot.clock.set_drift(drift_ppm, self.kernel.now_ns)
         self._scheduler.clock_changed(slot)
-        self._recorder.fault("clock-rate", node)
+        self._recorder.fault("clock-rate" if drift_ppm else DRIFT_ENDED, node)
 
     async def set_realtime(self, node: str, offset_ns: int, drift_ppm: int) -> None:
         self._slots[node].wall.set(offset_ns, drift_ppm, self.kernel.now_ns)
@@ -397,7 +399,7 @@ class SimWorld:
             faults.fill_up(fault.path)
         else:
             faults.slow_fsync(fault.path, extra_ns=fault.extra_ns)
-        self._recorder.fault(f"disk-{fault.kind}", node)
+        self._note_disk_fault(fault.kind, node)
 
     async def disk_error(self, node: str, error: DiskError) -> None:
         faults = self._slots[node].disk.faults
@@ -405,7 +407,15 @@ class SimWorld:
             faults.shorten_reads(error.path, bytes_max=error.count)
         else:
             faults.misdirect(error.path, bytes_back=error.count)
-        self._recorder.fault(f"disk-{error.kind}", node)
+        self._note_disk_fault(error.kind, node)
+
+    def _note_disk_fault(self, kind: str, node: str) -> None:
+        newest_rule = self._slots[node].disk.faults.rules[-1]
+        self._disk_faults.append((self._recorder.fault(f"disk-{kind}", node), newest_rule))
+
+    def unmet_faults(self) -> list[Fault]:
+        """Return the faults of disks that no call has met."""
+        return [fault for fault, rule in self._disk_faults if not rule.is_met]
 
     async def disk_heal(self, node: str) -> None:
         self._slots[node].disk.faults.heal()

@@ -17,6 +17,7 @@ import msgspec
 
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.process_config import LinkCuts
+from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.ssh.addresses import SshAccess
@@ -163,12 +164,12 @@ class SshWorld(ProcessWorld):
         limits = self._limits.get(node, Limits())
         self._limits[node] = msgspec.structs.replace(limits, open_files=open_files)
         await self._limit(node)
-        self._fault("limit-files", node)
+        self._fault("limit-files" if open_files else LIMIT_LIFTED, node)
 
     async def limit(self, node: str, limits: Limits) -> None:
         self._limits[node] = limits
         await self._limit(node)
-        self._fault("limit", node)
+        self._fault(LIMIT_LIFTED if limits == Limits() else "limit", node)
 
     async def _limit(self, node: str) -> None:
         await self._host(node).ask("limit", **msgspec.to_builtins(self._limits[node]))

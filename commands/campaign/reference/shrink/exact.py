@@ -32,7 +32,7 @@ from commands.campaign.shrink.wording import size_words
 from harness.records.shrunk import Shrunk
 from harness.scenario import Known, load_scenario
 from harness.store import RunFolder
-from reports.guarantees import fault_count
+from reports.fault_counts import fault_count
 
 REPLAYS = 100
 """How often the result is run again, if the budget allows."""

@@ -32,6 +32,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.crash_points import point_phrase
 from cluster.reference.encryption.identity import node16
 from cluster.reference.encryption.registry_rows import (
     RegistryKeyMalformed,
@@ -119,7 +120,7 @@ class ImageChecker:
         found: list[dict[str, Any]] = []
 
         def report(invariant: str, what: str) -> None:
-            text = f"{seen.node} at {seen.point}, {seen.words}: {what}"
+            text = f"{seen.node} at {point_phrase(seen.point)}, {seen.words}: {what}"
             fields = {"node": seen.node, "group": seen.group, "crash_point": seen.point}
             found.append({**finding(self.name, invariant, text), **fields})
 

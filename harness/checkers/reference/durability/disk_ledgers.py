@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.crash_points import point_phrase
 from cluster.ledger import LedgerPart, LedgerRecord
 from harness.checkers.evidence import finding
 from harness.checkers.reference.durability.expected_image import LedgerImage, compare
@@ -107,8 +108,8 @@ class LedgerChecker:
             return
         self._reported[report] = None
         what = (
-            f"{node} passed {mark.path} at entry {index}, where {durable_id} must be durable, "
-            "while the ledger of its "
+            f"{node} passed {point_phrase(mark.path)} at entry {index}. There {durable_id} must "
+            "be durable, but the ledger of its "
             f"disk shows (record {mark.sequence}): {'; '.join(missing)}"
         )
         self.broken.append(

@@ -21,6 +21,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from cluster.crash_points import point_phrase
 from cluster.trace import (
     Applied,
     Committed,
@@ -187,7 +188,7 @@ class _EndState:
         if (node, group) in self._halted:
             return self._halted[node, group]
         if node in self._stalled:
-            return f"it was stalled at {self._stalled[node]}"
+            return f"it was stalled at {point_phrase(self._stalled[node])}"
         for faults in self._faults.values():
             for target, action in faults.items():
                 if node in target.replace(">", " ").split():

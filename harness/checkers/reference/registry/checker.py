@@ -21,6 +21,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable
 from typing import Any
 
+from cluster.crash_points import point_phrase
 from cluster.reference.encryption.identity import node16
 from cluster.reference.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION
 from cluster.trace import Applied, Event, Fault, Halted, HitPoint, Installed, Started, Stopped
@@ -52,8 +53,12 @@ _FACTS = (
     "registrations_applied",
     "registrations_committed",
     "replayed_entries",
+    "replayed_equal_epochs",
     "replayed_noops",
+    "replayed_older_epochs",
     "replayed_registrations",
+    "rollbacks_committed",
+    "rollback_replicas",
     "rollbacks_halted",
     "collisions_halted",
     "malformed_halted",
@@ -66,7 +71,7 @@ _HALT_FACTS = {
     "malformed": "malformed_halted",
     "kek": "missing_keys_halted",
 }
-"""Kind of a deterministic halt -> the fact that counts it."""
+"""Kind of a deterministic halt -> the fact that counts the starts of replicas that it ended."""
 _NOOPS = ("noop", "noop_older")
 
 
@@ -79,10 +84,15 @@ class RegistryModel:
         ticks=(
             Tick(
                 "replays of an equal epoch changed nothing",
-                "{replayed_noops} of {replayed_noops}, older epochs included",
+                "{replayed_equal_epochs} of {replayed_equal_epochs} at all restarts, "
+                "and {replayed_older_epochs} of an older epoch",
                 caveat="{noops_on_trust} taken on trust from the nodes (no mounted disks here)",
             ),
-            Tick("rollbacks halted the replica", "{rollbacks_halted} of {rollbacks_halted}"),
+            Tick(
+                "rollbacks halted the replica",
+                "{rollbacks_committed} of {rollbacks_committed}, "
+                "at {rollback_replicas:replica} and {rollbacks_halted:start}",
+            ),
         ),
     )
 
@@ -132,6 +142,7 @@ class _RunCheck:
     def verdict(self) -> Verdict:
         """Return the verdict after all events."""
         self._facts["concurrent_registrations"] = _concurrent_registrations(self._run)
+        self._facts["rollback_replicas"] = [*self._halted_replicas.values()].count("rollback")
         self._check_final_state()
         missing = self._check_expected_halts()
         if not missing and not self._facts["registrations_applied"] and not self._halted_replicas:
@@ -196,6 +207,9 @@ class _RunCheck:
             self._facts["replayed_entries"] += 1
             self._facts["replayed_registrations"] += registration
             self._facts["replayed_noops"] += event.decision in _NOOPS
+            if registration and event.decision in _NOOPS:
+                is_equal = event.epoch_entry == event.epoch_row
+                self._facts["replayed_equal_epochs" if is_equal else "replayed_older_epochs"] += 1
             if event.decision in _NOOPS and self._disk_writes(event) is None:
                 self._facts["noops_on_trust"] += 1
         if event.decision == "halt":
@@ -207,7 +221,7 @@ class _RunCheck:
             what = (
                 f"{event.node} took decision {event.decision} at entry {event.index} although its "
                 "store "
-                f"failed there ({error.point})"
+                f"failed there, at {point_phrase(error.point)}"
             )
             self._violation("storage-fault-halts", what, event)
         if event.opcode in ENCRYPTION_OPCODES:
@@ -429,6 +443,7 @@ class _RunCheck:
 
     def _check_poison(self, group: int, poison: Expectation, expected: str) -> None:
         kind = HALT_KINDS[poison.error_class]
+        self._facts["rollbacks_committed"] += kind == "rollback"
         fields: dict[str, Any] = {"group": group, "index": poison.index}
         if kind != expected:
             what = (

@@ -1,0 +1,144 @@
+"""Says whether a fault that the nemesis has begun did strike.
+
+Many faults wait for something: a crash point, a write, a message. Others need a node that runs, or
+a link that is used. The nemesis completes them all the same, so only the record of the faults that
+took effect can tell.
+"""
+
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from harness.checkers.run.struck_faults import CRASHES, MEMBERSHIP_CHANGE, StruckFault
+from harness.fault_names import shown_step
+from harness.history.operation import NEMESIS, Operation
+
+_DISK_ERRORS: Final = ("disk-eio", "disk-full")
+_CHANGES: Final = ("add-learner", "join", "promote", "remove", "replace")
+
+_OF_OPERATIONS: Final[Mapping[str, Sequence[str]]] = {
+    "kill": ("kill",),
+    "pause": ("pause",),
+    "restart-loop": CRASHES,
+    "partition": ("cut",),
+    "start-partition": ("cut",),
+    "degrade": ("degrade",),
+    "disk-fault": (*_DISK_ERRORS, "disk-slow"),
+    "limit-disk": ("disk-small",),
+    "misdirect": ("disk-misdirect",),
+    "short-reads": ("disk-short",),
+    **dict.fromkeys(_CHANGES, (MEMBERSHIP_CHANGE,)),
+}
+"""Operation -> the faults of which one shows that it struck. Other operations cannot miss a node
+that they were aimed at: a power loss, for example, also hits the disk of a node that is down.
+"""
+
+_OF_STEPS: Final[Mapping[str, Sequence[str]]] = {
+    "kill": ("kill",),
+    "kill-process": ("kill-process",),
+    "stop": ("clean-stop", "kill"),  # a process that does not stop in time is killed
+    "pause": ("pause",),
+    "cut": ("cut",),
+    "slow-links": ("degrade",),
+    "slow-disk": ("disk-slow",),
+    "fail-disk": _DISK_ERRORS,
+    "arm-error": _DISK_ERRORS,
+    "damage": ("disk-flip",),
+    "remove": ("remove",),
+    "change": (MEMBERSHIP_CHANGE,),
+    "hold-message": ("hold",),
+}
+"""The same for the steps of an episode."""
+
+_AIMED_STEPS: Final = {
+    **dict.fromkeys(("arm", "arm-disk", "arm-log", "arm-point"), "crash points"),
+    **dict.fromkeys(("crash-at-message", "crash-at-send"), "crashes at messages"),
+}
+"""Step that waits for a place to crash -> the count of its episode that says how many did. The
+record alone would not tell such a crash from another one of the same episode.
+"""
+
+
+class Begun(NamedTuple):
+    """An operation of the nemesis, and the faults that struck before the next one began."""
+
+    invocation: Operation
+    completion: Operation | None
+    struck: list[StruckFault]
+
+
+def begun_faults(history: Sequence[Operation], record: Sequence[StruckFault]) -> list[Begun]:
+    """Return the operations of the nemesis. Each fault of `record` belongs to at most one."""
+    # The nemesis does one thing at a time, so every second operation is a completion.
+    operations = [operation for operation in history if operation.process == NEMESIS]
+    completions = [*operations[1::2], None]
+    begun = [Begun(*pair, []) for pair in zip(operations[::2], completions, strict=False)]
+    for fault in record:
+        before = [each for each in begun if each.invocation.time_ns <= fault.at_ns]
+        # In a simulation, several operations may begin at the very moment of the fault.
+        first = sum(each.invocation.time_ns < fault.at_ns for each in before) - 1
+        candidates = before if fault.point else before[max(first, 0) :]
+        fitting = [each for each in candidates if _may_have_made(each, fault)]
+        open_ones = [each for each in fitting if not _has(each, fault)]
+        if fitting:
+            # An order for a crash point replaces an earlier one that never struck.
+            owner = fitting[-1] if fault.point else (open_ones or fitting)[0]
+            owner.struck.append(fault)
+    return begun
+
+
+def _may_have_made(begun: Begun, fault: StruckFault) -> bool:
+    f, value = begun.invocation.f, _outcome(begun)
+    if f == "episode":
+        is_over = begun.completion is not None and begun.completion.time_ns < fault.at_ns
+        return not (fault.point and is_over)
+    is_of_a_node = fault.target and ">" not in fault.target
+    is_aimed_at = not is_of_a_node or fault.target in value.get("nodes", [fault.target])
+    if fault.point:
+        return is_aimed_at and value.get("point") == fault.point
+    return is_aimed_at and fault.fault in _OF_OPERATIONS.get(f, ())
+
+
+def _has(begun: Begun, fault: StruckFault) -> bool:
+    """Return whether an operation has already been given such a fault."""
+    is_of_links = ">" in fault.target
+    return any(
+        other.fault == fault.fault and (is_of_links or other.target == fault.target)
+        for other in begun.struck
+    )
+
+
+def _outcome(begun: Begun) -> Mapping[str, Any]:
+    value = (begun.completion or begun.invocation).value
+    return value if isinstance(value, dict) else {}
+
+
+def why_missed(begun: Begun) -> str:
+    """Return why a fault did not strike, and what to do; ``""`` if it did, or is no fault."""
+    f, value = begun.invocation.f, _outcome(begun)
+    if f == "episode":
+        step = _missed_step(begun)
+        return step and f"its step {shown_step(step)!r} had no effect; change or remove that step"
+    if f in ("arm", "crash-point"):
+        return "" if begun.struck else "no target came there; give it more time or more load"
+    if f in ("disk-crash", "timed-fault"):
+        return "" if value.get("struck") else "no target made that call; wait longer (wait_ns)"
+    is_undoing = f == "limit-disk" and not value.get("disk_bytes")
+    if f in _OF_OPERATIONS and not begun.struck and not is_undoing:
+        return "it changed nothing; aim it at a node, link or file that is in use then"
+    return ""
+
+
+def _missed_step(begun: Begun) -> str:
+    """Return the first step of an episode that was to make a fault and did not, or ``""``."""
+    kinds = {fault.fault for fault in begun.struck}
+    crashes_left = dict(_outcome(begun).get("counts", {}))
+    for step in begun.invocation.value["steps"]:
+        verb = shlex.split(step)[0]
+        if count := _AIMED_STEPS.get(verb):
+            crashes_left[count] = crashes_left.get(count, 0) - 1
+            if crashes_left[count] < 0:
+                return str(step)
+        elif verb in _OF_STEPS and kinds.isdisjoint(_OF_STEPS[verb]):
+            return str(step)
+    return ""
