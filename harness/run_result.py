@@ -82,6 +82,8 @@ class RunResult(_Judged, upgrades=RESULT_UPGRADES):
     command: str = ""
     """The command that repeats the run."""
     started: str = ""
+    commit: dict[str, Any] = {}
+    """The `harness.records.night_evidence.Commit` of what was tested, if it has one."""
     search: Summary | None = None
     """The totals of the search that stored this run as its most interesting one."""
 

@@ -17,6 +17,7 @@ import msgspec
 
 from harness.checkers.checker import verdict_word
 from harness.checkers.finding_order import finding_kinds, summary
+from harness.records.night_evidence import Commit
 from harness.run_result import CheckResult, RunResult
 from harness.store import NotARunFolder, RunFolder, Store
 from reports.page import render_template
@@ -42,6 +43,8 @@ class IndexRow(msgspec.Struct, frozen=True, kw_only=True):
     """``run``, ``check`` or ``night``"""
     version: str = ""
     """The code that ran, as far as it is known."""
+    commits: tuple[Commit, ...] = ()
+    """Those of what was tested. A night may have several."""
     options: str = ""
     """The options of a system that differ from its defaults."""
     planted: str = ""
@@ -156,6 +159,7 @@ def _row(store: Store, folder: RunFolder) -> IndexRow:
         remark=_remark(results),
         link=str(folder.report.relative_to(store.root)) if folder.report.exists() else "",
         version=results.environment.get("code", ""),
+        commits=_commits([results.commit]),
         options=options_phrase(results.system_options),
         planted=planted_bug(str(results.bug), str(results.compat)),
     )
@@ -185,6 +189,7 @@ class _NightResults(msgspec.Struct):
     ended: bool = False
     counts: dict[str, int] = {}
     entries: list[dict[str, Any]] = []
+    commits: list[Any] = []
 
 
 def _night(store: Store, path: Path) -> IndexRow:
@@ -203,10 +208,15 @@ def _night(store: Store, path: Path) -> IndexRow:
         verdict=verdict if results.ended else "unfinished",
         name=path.parent.parent.name,
         started=path.parent.name,
+        commits=_commits(results.commits),
         planted=", ".join(str(one["planted"]) for one in entries if one.get("planted")),
         remark=", ".join(f"{count} {grade}" for grade, count in counts.items()),
         link=str(page.relative_to(store.root)) if page.exists() else "",
     )
+
+
+def _commits(stored: Iterable[object]) -> tuple[Commit, ...]:
+    return tuple(commit for commit in map(Commit.of, stored) if commit.id)
 
 
 def _verdict(results: RunResult | CheckResult) -> str:

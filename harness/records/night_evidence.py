@@ -32,6 +32,14 @@ class Commit(msgspec.Struct, frozen=True):
         """The short id, marked if tracked files had changes."""
         return self.id[:7] + (" (dirty)" if self.is_dirty else "")
 
+    @classmethod
+    def of(cls, fields: object) -> Commit:
+        """Return the commit that results have stored; an empty one if they are damaged."""
+        try:
+            return msgspec.convert(fields, cls)
+        except msgspec.ValidationError:
+            return cls()
+
 
 class Program(msgspec.Struct, frozen=True):
     """What was tested: the hash or version of each file and image, and the entry's options."""

@@ -8,6 +8,7 @@ import msgspec
 
 from harness.checkers.checker import verdict_word
 from harness.history.operation import NEMESIS, Operation
+from harness.records.night_evidence import Commit
 from harness.run_result import RunResult
 from reports.columns import rows
 from reports.facts import single_facts, tables
@@ -65,15 +66,17 @@ def _text(value: Any) -> str:
 
 
 def _options(run: Result) -> dict[str, Any]:
-    """Return the keys of the scenario, each of its options as one, and the version of
-    the program.
+    """Return the keys of the scenario, each of its options as one, and the version and the commit
+    of the program.
     """
     scenario = dict(run.scenario)
     options = {f"-o {name}": value for name, value in scenario.pop("options", {}).items()}
+    commit = Commit.of(run.data.get("commit"))
     return {
         **options,
         **scenario,
         **({"program": run.data["program"]} if "program" in run.data else {}),
+        **({"commit": commit.words} if commit.id else {}),
     }
 
 

@@ -34,7 +34,8 @@ def choices(rows: Sequence[IndexRow]) -> dict[str, list[str]]:
 
 def _text(row: IndexRow) -> str:
     fields = (row.name, row.started, row.workload, row.world, row.seed, row.remark, row.version)
-    return " ".join((row.verdict, row.kind, row.options, *fields)).casefold()
+    commits = (f"{commit.id} {commit.subject}" for commit in row.commits)
+    return " ".join((row.verdict, row.kind, row.options, *fields, *commits)).casefold()
 
 
 def _day(row: IndexRow) -> str:

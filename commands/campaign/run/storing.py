@@ -8,6 +8,7 @@ import msgspec
 
 from cluster.command_name import stored_command
 from cluster.worlds.hosts.ssh.addresses import SshAccess
+from commands.campaign.project.commits import commit_of_checkout, commit_of_system
 from commands.campaign.run.outcome import Finished, store_run
 from harness.run_result import Summary
 from harness.scenario import Scenario
@@ -54,6 +55,9 @@ def store_finished(
         is_cut_off=finished.results.is_cut_off,
     )
     results = finished.results.replace(command=command, started=folder.start_time)
+    commit = commit_of_system(finished.scenario.system) if results.system else commit_of_checkout()
+    if commit.id:
+        results = results.replace(commit=msgspec.to_builtins(commit))
     store_run(msgspec.structs.replace(finished, results=results), folder)
     summary = Summary.of(results).replace(run=str(folder.path), report=str(folder.report))
     if summary.accepted:
