@@ -7,7 +7,7 @@ import msgspec
 from cluster.trace import Event
 from cluster.worlds.activity import Activity
 from harness.history.operation import Operation
-from harness.records.explanation import CrashStack
+from harness.records.explanation import CodePlaces, CrashStack
 from reports.node_log import NodeLog
 
 
@@ -21,3 +21,4 @@ class Context(msgspec.Struct, frozen=True, kw_only=True):
     logs: Sequence[NodeLog] = ()
     activity: Activity | None = None
     stacks: Sequence[CrashStack] = ()
+    places: CodePlaces = CodePlaces()

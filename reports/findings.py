@@ -23,7 +23,8 @@ from harness.checkers.run.circumstances import (
     where_it_showed,
 )
 from harness.history.operation import NEMESIS
-from reports.element.crashes import Stack, crash_stacks
+from reports.code_places import frames_of_events, place_phrase
+from reports.element.crashes import Stack, crash_stacks, shown_stack
 from reports.element.in_history import answer_phrase
 from reports.element.steps import Step
 from reports.element.subject import Subject
@@ -88,6 +89,7 @@ _SHOWN_FIELDS: Final = frozenset(
         "hides",
         "unchecked",
         "never_succeeded",
+        "event",
         "node",
         "group",
         "index",
@@ -128,6 +130,8 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
     sign: str
     text: str
     here: bool
+    place: str = ""
+    """The code with which a node of the reference cluster took this step."""
     stack: Stack | None = None
     is_nearest_fault: bool = False
     """Whether no other fault came as soon after a node had handled the element."""
@@ -442,11 +446,15 @@ def _story(
     words = with_both_ends([*events, *crashes], trace)
     shown = {id(event) for event in (*events, *crashes)}
     stacks = crash_stacks(context.stacks, trace)
+    code = frames_of_events(context.places, trace, shown | words.keys())
     lines = []
     for event in (one for one in trace if id(one) in shown or id(one) in words):
         line = _event_line(event, words.get(id(event)) or event_phrase(event), found, at_ns, trace)
         is_nearest = any(event is one.begin for one in element.faults[:1])
-        lines.append(replace(line, stack=stacks.get(id(event)), is_nearest_fault=is_nearest))
+        frames = code.get(id(event), ())
+        stack = shown_stack(frames) if line.here and frames else stacks.get(id(event))
+        place = place_phrase(frames)
+        lines.append(replace(line, place=place, stack=stack, is_nearest_fault=is_nearest))
     return lines, len({id(one.begin) for one in (*faults, *element.other_faults)} - words.keys())
 
 

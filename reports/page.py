@@ -27,6 +27,7 @@ from harness.history.shown import printable
 from harness.manual import with_installed_pages
 from harness.records.cause_groups import signature_of
 from harness.records.explanation import Explanation
+from harness.records.night_evidence import Commit
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
 from reports.accounts import group_phrase, plain_phrase, runs_phrase, states_among
@@ -113,6 +114,7 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
             logs=self.logs,
             activity=self.activity,
             stacks=self.explanation.stacks,
+            places=self.explanation.places,
         )
 
 
@@ -161,6 +163,7 @@ def render(data: ReportData) -> str:
         about=_about(results, len(nodes), end_ns),
         command=reproduce_command(results),
         shrink_command=shrink_command(results),
+        has_places=bool(data.explanation.places.of_events),
         scenario=data.scenario.strip(),
         cards=found,
         consequences=[one.consequences for one in shown],
@@ -291,11 +294,13 @@ def _scope(results: RunResult) -> str:
 
 def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]:
     """Return names and values for the list below the verdict."""
+    commit = Commit.of(results.commit)
     pairs = [
         ("workload", results.workload),
         ("system", results.system),
         ("options", options_phrase(results.system_options)),
         ("program", results.program),
+        ("commit", f"{commit.words} {commit.subject}".strip()),
         ("versions", versions_phrase(results.versions)),
         ("promise", results.promise),
         ("source of the promise", results.promise_source),

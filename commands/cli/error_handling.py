@@ -162,6 +162,8 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
             return _fail(str(error), Exit.MISTAKE)
         if isinstance(error.__cause__, KeyboardInterrupt):  # it fell into the making of a class
             return _fail("interrupted", Exit.INTERRUPTED)
+        if type(error).__name__ == "BdbQuit":  # to import its module would slow every command
+            return _fail("interrupted; you have quit the debugger", Exit.INTERRUPTED)
         if word := _word_that_is_not_utf8(error):
             line = f"{word} is not UTF-8, so results and scenarios cannot hold it; rename it"
             return _fail(line, Exit.MISTAKE)

@@ -128,6 +128,8 @@ def print_summary(
     lines += _wrapped("  error:     ", summary.error)
     if card:
         lines += crash_of_story(open_run(Path(summary.run)), card)
+    if card and any(line.place for line in card.lines):
+        lines.append(f"  debug:     {CALLED} replay {shlex.quote(summary.run)} --debug")
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
     if summary.valid is False and as_called(summary.command).startswith(f"{CALLED} replay "):
@@ -385,8 +387,8 @@ def _counters(summary: Summary) -> list[str]:
 
 
 def _first_card(summary: Summary) -> Card | None:
-    """Return the card of the first finding, if a system has failed and its run is stored."""
-    if summary.valid is not False or not summary.system or not summary.run:
+    """Return the card of the first finding, if the run has failed and is stored."""
+    if summary.valid is not False or not summary.run:
         return None
     try:
         return first_card(open_run(Path(summary.run)), summary)

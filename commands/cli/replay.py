@@ -24,7 +24,7 @@ from harness.errors import UserMistake
     name="replay",
     cls=Command,
     example="replay store/latest",
-    common="--cause --times --until --world",
+    common="--cause --times --until --debug --world",
 )
 @click.argument("run", type=StoredPath(path_type=Path))
 @click.option(
@@ -46,10 +46,8 @@ from harness.errors import UserMistake
     "--until",
     "until_s",
     type=DURATION,
-    help=(
-        "Stop a simulated system at this time of its history, "
-        "and keep its disks and logs as they are."
-    ),
+    help="Stop a simulated run at this time of its history, and keep its disks and logs as they "
+    "are.",
 )
 @click.option(
     "--calls",
@@ -60,9 +58,12 @@ from harness.errors import UserMistake
 @click.option(
     "--debug",
     "debugged",
-    metavar="NODE",
-    help="Leave this node stopped for gdb or py-spy: at --until, or else at the call of its last "
-    "crash at a message or a step of the disk.",
+    metavar="[NODE]",
+    is_flag=False,
+    flag_value="",
+    help="Stop the reference cluster in Python's debugger, at --until or else at the step that "
+    "first went wrong. Leave this node of a system stopped for gdb or py-spy, at --until or else "
+    "at the call of its last crash at a message or a step of the disk.",
 )
 @cause_option
 @copy_option
@@ -90,7 +91,7 @@ def command(
         from commands.cli.explore_program import replay_cause
 
         others = ("until_s", "calls_of", "debugged", "cause")
-        if world or times or any(values[name] for name in others):
+        if world or times or any(values[name] is not None for name in others):
             raise UserMistake(f"{run} is a crash state, which is only checked: give no options")
         return replay_cause(folder, json=json, quiet=quiet)
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure

@@ -113,6 +113,7 @@ def finding(
     code = CODES.get(invariant, invariant)
     found = Finding(checker=checker, invariant=code, what=short_lines(what))
     if event is not None:
+        found["event"] = type(event).__struct_config__.tag
         found["node"] = event.node
         found["group"] = event.group
         found["time_ns"] = event.at_ns

@@ -58,6 +58,8 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     """In a run of several workloads: the one that it is about."""
     store: str = ""
     """The same in a run of several stores."""
+    event: str = ""
+    """The kind of the trace event that shows it, which has the next four fields."""
     node: str = ""
     group: int = 0
     index: int | None = None

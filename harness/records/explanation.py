@@ -21,6 +21,14 @@ class Frame(msgspec.Struct, frozen=True, kw_only=True):
     source: str = ""
     is_own: bool = False
 
+    @property
+    def words(self) -> str:
+        """The call as a story shows it."""
+        file = "/".join(self.file.split("/")[-2:])  # a whole path would push the line out of sight
+        place = f"{file}:{self.line}" if self.line else file
+        text = f"in {self.function} ({place})" if place else f"in {self.function}"
+        return f"{text}: {self.source.strip()}" if self.source else text
+
 
 class CrashStack(msgspec.Struct, frozen=True, kw_only=True):
     """Where a node stood when it was crashed, innermost first; or why that is not known."""
@@ -31,11 +39,21 @@ class CrashStack(msgspec.Struct, frozen=True, kw_only=True):
     why_missing: str = ""
 
 
+class CodePlaces(msgspec.Struct, frozen=True, kw_only=True):
+    """Where the nodes of the reference cluster took the steps that a trace tells of."""
+
+    stacks: tuple[tuple[Frame, ...], ...] = ()
+    """Each is innermost first. An empty one is for events that no node caused."""
+    of_events: tuple[int, ...] = ()
+    """For each event of the trace, the number of its stack."""
+
+
 class Explanation(msgspec.Struct, frozen=True, kw_only=True):
     """The content of `EXPLANATION_FILE` in the folder of a run."""
 
     stacks: tuple[CrashStack, ...] = ()
     """Each has the node and the time of a `Stopped` in the trace."""
+    places: CodePlaces = CodePlaces()
     needed_faults: tuple[str, ...] = ()
     """In words, the faults without which shrinking has not seen the main cause of this run."""
 

@@ -26,6 +26,12 @@ def crash_stacks(stacks: Sequence[CrashStack], trace: Sequence[Event]) -> dict[i
     return {id(_crash_near(one.node, one.time_ns, trace)): _shown(one) for one in stacks}
 
 
+def shown_stack(frames: Sequence[Frame]) -> Stack:
+    """Return the stack of a step of the reference cluster, all of whose frames are its own."""
+    first, *callers = (one.words for one in frames)
+    return Stack([first], callers, "")
+
+
 def _crash_near(node: str, at_ns: int, trace: Sequence[Event]) -> Event | None:
     ends = [one for one in trace if isinstance(one, Stopped) and one.node == node]
     crashes = [one for one in ends if one.cause in ("kill", "power")]
@@ -33,18 +39,11 @@ def _crash_near(node: str, at_ns: int, trace: Sequence[Event]) -> Event | None:
 
 
 def _shown(stack: CrashStack) -> Stack:
-    own = [_frame_text(one) for one in stack.frames if one.is_own][:FRAMES_MAX]
-    others = [_frame_text(one) for one in stack.frames if not one.is_own]
+    own = [one.words for one in stack.frames if one.is_own][:FRAMES_MAX]
+    others = [one.words for one in stack.frames if not one.is_own]
     others = others[: _LIBRARY_FRAMES if own else FRAMES_MAX]
     more = len(stack.frames) - len(own) - len(others)
     if not stack.frames:
         return Stack([], [], f"no stack: {stack.why_missing}")
     remarks = [f"and {more:,} more in explanation.json" if more else "", stack.why_missing]
     return Stack(own, others, "; ".join(filter(None, remarks)))
-
-
-def _frame_text(frame: Frame) -> str:
-    file = "/".join(frame.file.split("/")[-2:])  # a whole path would push the line out of sight
-    place = f"{file}:{frame.line}" if frame.line else file
-    text = f"in {frame.function} ({place})" if place else f"in {frame.function}"
-    return f"{text}: {frame.source.strip()}" if frame.source else text

@@ -6,12 +6,16 @@ from reports.element.steps import BEFORE_THE_END, LOG, MESSAGE, STALL, WRITE
 from reports.findings import Card, Line
 
 LINES_MAX: Final = 8
+STEPS_MAX: Final = 3
+"""For the reference cluster, whose steps have a second line each."""
 _TEXT_MAX: Final = 120
 _OUTCOMES: Final = ("ok", "info", "fail")
 
 
 def short_story(card: Card) -> list[str]:
-    """Return a heading and the most telling lines; nothing without an element or a stack."""
+    """Return a heading and the most telling lines; nothing without an element or code."""
+    if any(line.place for line in card.lines):
+        return _last_steps(card)
     lines = [line for line in card.lines if line.sign != "invoke"]
     if not card.subject:
         lines = [line for line in lines if line.stack and line.stack.own][-1:]
@@ -40,14 +44,26 @@ def short_story(card: Card) -> list[str]:
 
     kept = {*map(id, sorted(lines, key=rank)[:LINES_MAX])}
     shown = [line for line in lines if id(line) in kept]
+    return _told(card.subject or "the last crash", shown, card)
+
+
+def _last_steps(card: Card) -> list[str]:
+    """Return the steps with which a node of the reference cluster came to the finding."""
+    steps = [line for line in card.lines if line.place and line.at_us <= card.at_us]
+    steps = [line for line in steps if line.who == card.node] or steps
+    wrong = [at for at, line in enumerate(steps) if line.here]
+    steps = steps[: wrong[-1] + 1] if wrong else steps
+    return _told("the last steps", steps[-STEPS_MAX:], card) if steps else []
+
+
+def _told(name: str, shown: list[Line], card: Card) -> list[str]:
     width = max(len(line.who or "network") for line in shown)
-    name = card.subject or "the last crash"
     told = [f"{name} ({len(shown)} of {len(card.lines)} lines of the report)"]
     for line in shown:
         start = f"{line.at_us / 1e6:8.3f} s  {line.who or 'network':<{width}}  "
         told.append(start + _cut(line.text))
-        if line.stack and line.stack.own:
-            told.append(" " * len(start) + _cut(line.stack.own[0]))
+        if place := line.place or next(iter(line.stack.own if line.stack else ()), ""):
+            told.append(" " * len(start) + _cut(place))
     return told
 
 

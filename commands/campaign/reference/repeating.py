@@ -6,14 +6,15 @@ from typing import Any, Final
 
 from commands.campaign.reference.event_order import scenario_by_events
 from commands.campaign.reference.recorded_run import recorded_plan
+from commands.campaign.reference.replay_until import replay_until
 from commands.campaign.reference.shrink.exact import shrink
 from commands.campaign.reference.simulation import simulate
-from commands.campaign.repeating.interface import Conclusion, Job, Repeating
+from commands.campaign.repeating.interface import Conclusion, Job, Look, Repeating
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import chosen_cause, replay
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from harness.errors import UserMistake
-from harness.scenario import Known, Scenario
+from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 
 SHRINK_BUDGET_S: Final = 60.0
@@ -40,6 +41,19 @@ class ReferenceRepeating(Repeating):
 
         again = replay(job.run, job.known, simulate_and_keep, job.copy, job.cause)
         return Conclusion.of_replay(again, runs[-1].results)
+
+    def look_into(self, job: Job, look: Look) -> Conclusion:
+        scenario = load_scenario(job.run.read_scenario(), job.known)
+        if not scenario.simulated:
+            return super().look_into(job, look)
+        if look.calls_of is not None:
+            raise UserMistake("--calls: the reference cluster makes no system calls in simulation")
+        look.check(job.run.read_results(), others=[])
+        if look.debugged is None and look.until_s is not None:
+            return replay_until(job, scenario, look.until_s)
+        from commands.campaign.reference.debugging import debug  # noqa: PLC0415 - seeds need no pdb
+
+        return debug(job, scenario, look)
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
         plan = recorded_plan(run, scenario)

@@ -13,7 +13,7 @@ from commands.campaign.project.copies import ProgramCopy
 from commands.campaign.run.places import ignore
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.campaign.shrink.wording import describe_shrunk
-from harness.errors import UserMistake
+from harness.errors import UserMistake, allowed_names
 from harness.run_result import RunResult
 from harness.scenario import Known, Scenario
 from harness.store import RunFolder, open_run
@@ -50,6 +50,18 @@ class Look(msgspec.Struct, frozen=True, kw_only=True):
     until_s: float | None = None
     calls_of: str | None = None
     debugged: str | None = None
+    """``""`` if the user has named no node."""
+
+    def check(self, results: RunResult, others: Sequence[str]) -> None:
+        """Raise UserMistake unless the run has this time, and these nodes or `others`."""
+        nodes = [*results.nodes, *others]
+        for option, node in (("--calls", self.calls_of), ("--debug", self.debugged or None)):
+            if node is not None and node not in nodes:
+                raise UserMistake(
+                    f"{option}: {node!r} is no node of the run; {allowed_names(node, nodes)}"
+                )
+        if self.until_s is not None and self.until_s * 1e9 > results.duration_ns:
+            raise UserMistake(f"--until: the run has ended after {results.duration_ns / 1e9:.3f} s")
 
 
 class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
@@ -117,7 +129,7 @@ class Repeating(Protocol):
 
     def look_into(self, job: Job, look: Look) -> Conclusion:
         """Replay the run up to a time, and keep disks and logs, and the system calls of a node."""
-        raise UserMistake("--until, --calls and --debug are for runs with --system and --world sim")
+        raise UserMistake("--until, --calls and --debug are for runs with --world sim")
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
         """Return the scenario that repeats `run`, which had `scenario`, in another `world`."""

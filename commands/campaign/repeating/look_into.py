@@ -14,7 +14,7 @@ from commands.campaign.repeating.debuggers import debugger_lines, stopped_proces
 from commands.campaign.repeating.exact_repeats import stored_scenario
 from commands.campaign.repeating.interface import Conclusion, Job, Look
 from commands.campaign.systems.simulation import run_simulator
-from harness.errors import RunFailed, UserMistake, allowed_names
+from harness.errors import RunFailed, UserMistake
 from harness.records.armed_crashes import ArmedCrash, armed_crashes
 from harness.store import RunFolder
 from reports.crash_lines import until_option
@@ -93,17 +93,12 @@ def _crash_at(until_s: float | None, crashes: Sequence[ArmedCrash]) -> ArmedCras
 
 def _check(run: RunFolder, look: Look) -> None:
     results = run.read_results()
-    nodes = [*results.nodes, "clients"]
-    for option, node in (("--calls", look.calls_of), ("--debug", look.debugged)):
-        if node is not None and node not in nodes:
-            raise UserMistake(
-                f"{option}: {node!r} is no node of the run; {allowed_names(node, nodes)}"
-            )
-    duration = f"{results.duration_ns / 1e9:.3f} s"
+    look.check(results, others=["clients"])
+    if look.debugged == "":
+        raise UserMistake(f"--debug needs a node of the system: {', '.join(results.nodes)}")
     if look.debugged is not None and look.until_s is None:
+        duration = f"{results.duration_ns / 1e9:.3f} s"
         raise UserMistake(f"--debug needs --until, the time to stop at; the run lasts {duration}")
-    if look.until_s is not None and look.until_s * 1e9 > results.duration_ns:
-        raise UserMistake(f"--until: the run has ended after {duration}")
 
 
 def _why_not_stopped(node: str, ending: Ending, crashes: Sequence[ArmedCrash]) -> str:

@@ -26,7 +26,7 @@ from harness.history.operation import Operation
 from harness.history.stores import StoreThreads, history_of_store
 from harness.records.armed_crashes import stacks_of_crashes
 from harness.records.cause_groups import groups_of_run
-from harness.records.explanation import CrashStack, add_to_explanation
+from harness.records.explanation import CodePlaces, CrashStack, add_to_explanation
 from harness.run_result import RunResult
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
@@ -54,6 +54,7 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     stores: tuple[StoreThreads, ...] = ()
     stacks: Sequence[CrashStack] | None = None
     """Those at its armed crashes, if they were taken."""
+    places: CodePlaces | None = None
 
     def __post_init__(self) -> None:
         """Accept `results` as a plain dict too."""
@@ -153,6 +154,8 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
     The disks of real nodes are removed if the run passed, unless its scenario keeps them.
     """
     store_stacks(finished, folder)
+    if finished.places:
+        add_to_explanation(folder.path, places=finished.places)
     folder.write_scenario(dump_scenario(finished.scenario))
     copies = finished.scenario.keep_program
     keep_files(folder, copies=copies)

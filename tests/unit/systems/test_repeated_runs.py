@@ -379,7 +379,7 @@ def test_other_commands_name_the_world_and_the_option(
 ) -> None:
     """A run in real time cannot be stopped at a time; the reference cluster needs no repeats."""
     assert main(["replay", str(failed_run.path), "--until", "1s"]) == 254
-    assert "are for runs with --system and --world sim" in capsys.readouterr().err
+    assert "are for runs with --world sim" in capsys.readouterr().err
     failed_run.write_scenario(dump_scenario(Scenario(workload="set")))
     assert main(["replay", str(failed_run.path), "--times", "3"]) == 254
     assert "--times is for runs of systems" in capsys.readouterr().err

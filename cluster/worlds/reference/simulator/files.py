@@ -23,7 +23,7 @@ class SimTree:
     def files(self) -> dict[str, int]:
         """See `DamageTarget`. Also syncs everything."""
         with self._without_faults() as disk:
-            found = _contents(disk, "")
+            found = contents(disk, "")
             for path, content in {"": None, **found}.items():
                 _sync(disk, path, is_file=content is not None)
         return {path: len(content) for path, content in found.items() if content is not None}
@@ -70,7 +70,7 @@ class SimTree:
             disk.elapsed_ns = elapsed_ns
 
 
-def _contents(disk: SimDisk, path: str) -> dict[str, bytes | None]:
+def contents(disk: SimDisk, path: str) -> dict[str, bytes | None]:
     """Return everything below a directory, parents first; a directory maps to None."""
     found: dict[str, bytes | None] = {}
     for name in disk.list(path):
@@ -85,11 +85,11 @@ def _contents_of(disk: SimDisk, path: str) -> dict[str, bytes | None]:
         try:
             file = disk.open(path)
         except IsADirectoryError:
-            return {path: None, **_contents(disk, path)}
+            return {path: None, **contents(disk, path)}
         content = file.read(0, file.size())
         file.close()
         return {path: content}
-    return _contents(disk, "")
+    return contents(disk, "")
 
 
 def _sync(disk: SimDisk, path: str, *, is_file: bool) -> None:

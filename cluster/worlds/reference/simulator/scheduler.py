@@ -7,6 +7,7 @@ unwinds to `act`: what the node had sent before is delivered, and nothing after 
 
 from __future__ import annotations
 
+from bdb import BdbQuit
 from collections.abc import Callable
 from typing import Any
 
@@ -20,6 +21,10 @@ from cluster.worlds.reference.simulator.kernel import Kernel
 from cluster.worlds.reference.simulator.network import Network
 from cluster.worlds.reference.simulator.node_slot import NodeSlot
 from cluster.worlds.reference.simulator.recorder import Recorder
+
+
+class DebuggerQuit(KeyboardInterrupt):
+    """The user has quit the debugger inside a node. Like Ctrl-C, this is no defect of the run."""
 
 
 class Scheduler:
@@ -81,6 +86,8 @@ class Scheduler:
             disk.kill()
             message = f"{type(refusal).__name__}: {refusal}"
             self.end(place, cause="error", exit_code=1, message=message)
+        except (BdbQuit, SystemExit):  # from Python 3.14 on, the debugger raises the latter
+            raise DebuggerQuit("you have quit the debugger") from None
         place.busy_until_ns = now_ns + disk.elapsed_ns
         disk.elapsed_ns = 0
         if place.node is not None:

@@ -14,6 +14,7 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
+from commands.campaign.reference.code_places import with_code_places
 from commands.campaign.reference.recorded_run import recorded_plan, schedule_of
 from commands.campaign.reference.shrink.candidates import Candidates, needs_bug
 from commands.campaign.reference.shrink.closest_passing_run import find_closest_passing_run
@@ -102,7 +103,7 @@ def shrink(
         identical=identical,
         sibling=sibling[0] if sibling else None,
     )
-    folder.write(finished, shrunk, sibling[1] if sibling else None)
+    folder.write(with_code_places(finished), shrunk, sibling[1] if sibling else None)
     return {**summary_of(shrunk, folder), "interrupted": interrupted}
 
 

@@ -7,7 +7,7 @@ from collections.abc import Set as AbstractSet
 from typing import Any, Final
 
 from cluster.worlds.tape import Tape
-from commands.campaign.reference.differing_rows import with_differing_rows
+from commands.campaign.reference.code_places import explained
 from commands.campaign.reference.first_difference import SeededRun, describe_difference
 from commands.campaign.reference.guarantees import GUARANTEES, needed_guarantees, needed_replays
 from commands.campaign.reference.profiles import draw_profile
@@ -34,7 +34,7 @@ class ReferenceSearching(Searching):
     """See `Searching`."""
 
     simulate = staticmethod(simulate)
-    explained = staticmethod(with_differing_rows)
+    explained = staticmethod(explained)
     needed_guarantees = staticmethod(needed_guarantees)
 
     def can_search(self, world: str) -> bool:

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
-from commands.campaign.reference.differing_rows import with_differing_rows
+from commands.campaign.reference.code_places import explained
 from commands.campaign.reference.guarantees import prefers_mounted_disks, standing_alone, with_gaps
 from commands.campaign.reference.main_job import as_main_job
 from commands.campaign.reference.plan import make_plan
@@ -50,6 +50,7 @@ class ReferenceCluster(Subject):
 
     default_world = "sim"
     quick_seeds = True
+    own_code = "cluster/reference"
     searching = ReferenceSearching()
     repeating = ReferenceRepeating()
     as_main_job = staticmethod(as_main_job)
@@ -94,4 +95,4 @@ class ReferenceCluster(Subject):
             return with_gaps(execute(scenario, folder, reach))
         finished = simulate(scenario)
         folder.begin()
-        return with_gaps(with_differing_rows(finished))
+        return with_gaps(explained(finished))

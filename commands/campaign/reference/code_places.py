@@ -1,0 +1,57 @@
+"""The file, line and function behind each event of a failed run.
+
+They come from a second run, so a seed that passes pays nothing.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from commands.campaign.reference.differing_rows import with_differing_rows
+from commands.campaign.reference.step_watch import NODE_CODE, Step, StepWatch, without_breakpoints
+from commands.campaign.run.outcome import Finished
+from harness.records.explanation import CodePlaces, Frame
+
+FRAMES_MAX: Final = 6
+
+_Calls = tuple[tuple[str, int, str], ...]
+
+
+def explained(finished: Finished) -> Finished:
+    """Return the run with those details of its findings that only a stored run is worth."""
+    with without_breakpoints():
+        return with_code_places(with_differing_rows(finished))
+
+
+@without_breakpoints()
+def with_code_places(finished: Finished) -> Finished:
+    """Return a failed run with its places, unless a second run is not the same."""
+    if finished.results.valid is not False or finished.results.is_cut_off:
+        return finished
+    numbers: dict[_Calls, int] = {(): 0}
+    stack_of_step: list[int] = []
+
+    def note(step: Step) -> None:
+        calls = tuple(
+            (frame.f_code.co_filename, line, frame.f_code.co_name)
+            for frame, line in step.frames[:FRAMES_MAX]
+        )
+        stack_of_step.append(numbers.setdefault(calls, len(numbers)))
+
+    watch = StepWatch(note)
+    again = watch.simulate(finished.scenario, finished.draws, judge=False)
+    if again.results.fingerprint != finished.results.fingerprint:
+        return finished
+    places = CodePlaces(
+        stacks=tuple(tuple(_frame(*call) for call in calls) for calls in numbers),
+        of_events=tuple(0 if step is None else stack_of_step[step] for step in watch.step_of_event),
+    )
+    return msgspec.structs.replace(finished, places=places)
+
+
+def _frame(file: str, line: int, function: str) -> Frame:
+    in_checkout = Path(file).relative_to(NODE_CODE.parents[1]).as_posix()
+    return Frame(function=function, file=in_checkout, line=line, is_own=True)

@@ -1,0 +1,28 @@
+"""The code behind the steps of a story of the reference cluster."""
+
+from collections.abc import Collection, Sequence
+from typing import Final
+
+from cluster.trace import Event
+from harness.records.explanation import CodePlaces, Frame
+
+_CALLS_SHOWN: Final = 2
+"""The innermost function often only sets a field, and its caller has decided."""
+
+
+def frames_of_events(
+    places: CodePlaces, trace: Sequence[Event], wanted: Collection[int]
+) -> dict[int, Sequence[Frame]]:
+    """Return the stacks of the events with the `wanted` ids; none for places of another trace."""
+    if len(places.of_events) != len(trace):
+        return {}
+    return {
+        id(event): places.stacks[number]
+        for event, number in zip(trace, places.of_events, strict=True)
+        if id(event) in wanted and 0 <= number < len(places.stacks)
+    }
+
+
+def place_phrase(frames: Sequence[Frame]) -> str:
+    """Return the innermost calls in one line, ``""`` if there are none."""
+    return ", called ".join(frame.words for frame in frames[:_CALLS_SHOWN])
