@@ -28,6 +28,7 @@ from harness.fault_names import (
     fault_name,
     shown_step,
 )
+from harness.manual import IN_CHECKOUT
 from harness.records.crash_causes import read_cause
 from harness.records.failure_cause import signatures_of
 from harness.records.night_causes import (
@@ -90,6 +91,8 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     reproducer: Sample
     nights: dict[str, str]
     """The last nights with their marks, oldest first; ``before`` until it was first seen."""
+    good_commit: str = ""
+    """The last commit that its entry tested before it came, or came back."""
     is_in_doubt: bool = False
     """Whether a run of its entry had a cause only in a try that Reprise may have disturbed."""
     planted: str = ""
@@ -174,6 +177,7 @@ def cause_lines(cause: CauseRow) -> list[str]:
     """Return the text below the signature of a cause."""
     lines = [cause.what, f"in {cause.entry}; {cause.since}; rate: {', '.join(cause.rates)}"]
     lines += [cause.status] if cause.status else []
+    lines += [f"last good commit: {cause.good_commit[:7]}"] if cause.good_commit else []
     if cause.state != "fixed":
         lines += [f"{name}: {command}" for name, command in cause.commands.items()]
         lines += [f"report: {cause.report}"] if cause.report else []
@@ -211,6 +215,7 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
         search=cause.search,
         reproducer=cause.reproducer,
         nights=dict(zip(nights, marks, strict=True)),
+        good_commit=cause.good_commit if cause.state != "fixed" else "",
         is_in_doubt=cause.problem == DOUBT,
         planted=next((planted_bug(one.bug, one.compat) for one in scenarios), ""),
         accept_lines=tuple(without_covered(lines)) if cause.example.world else lines,
@@ -315,16 +320,15 @@ def _commands(cause: KnownCause, run: RunFolder, build: str, *, is_shrunk: bool)
     commands = {"reproduce": ["replay", *which]}
     if not is_shrunk:
         commands["shrink"] = ["shrink", *which]
-    if (
-        cause.state in FAILING
-        and cause.last_seen.commit.id
-        and results.system
-        and (project := read_project(run.path))
-    ):
+    project = read_project(run.path) if results.system else None
+    is_simulated_cluster = not results.system and results.world == "sim"
+    if is_simulated_cluster:
+        commands["debug"] = ["replay", *which, "--debug"]
+    is_ours = is_simulated_cluster and IN_CHECKOUT  # its commits are those of the checkout
+    if cause.state in FAILING and cause.last_seen.commit.id and (project or is_ours):
         good, bad = cause.good_commit[:12] or "REV", cause.last_seen.commit.id[:12]
-        between = ["--good", good, "--bad", bad]
-        commands["bisect"] = ["bisect", *which, *between]
-        if build or project.executable:  # scripts alone need no build
+        commands["bisect"] = ["bisect", *which, "--good", good, "--bad", bad]
+        if project and (build or project.executable):  # scripts alone need no build
             commands["bisect"] += ["--build", build or "COMMAND"]
     return {name: shlex.join([REPRISE, *words]) for name, words in commands.items()}
 

@@ -30,6 +30,11 @@ _HEADLINES: Final = {
     "budget": "the budget is used up; give a longer --budget, or go on with what is known",
     "interrupted": "interrupted",
 }
+_OF_REFERENCE_CLUSTER: Final = {
+    "not shown": "the bad commit does not show it; check --bad, and commit your changes",
+    "already there": "the good commit shows it too; give an older one with --good. A seeded bug, "
+    "and a bug outside of the cluster's own folder, show in every commit",
+}
 
 
 @click.command(
@@ -58,7 +63,8 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
     """Find the commit that brought the failure of the run in the folder RUN.
 
     It drives git bisect in a temporary clone, and leaves your checkout as it is. Shrink the run
-    first: a small scenario is faster, and fails with more seeds.
+    first: a small scenario is faster, and fails with more seeds. For the reference cluster, the
+    commits are those of Reprise's own checkout.
 
     \b
     The exit code says whether a commit was found:
@@ -69,7 +75,9 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
 
     from commands.campaign.bisect.job import bisect_run
     from commands.campaign.run.places import ignore
+    from commands.campaign.subjects.catalogue import subject_of_run
     from commands.cli.output import print_json
+    from harness.store import open_run
 
     cause, result, logs = bisect_run(
         run,
@@ -81,16 +89,21 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
         reach=reach_from(values),
         say=ignore if quiet else partial(click.echo, err=True),
     )
+    headlines = _HEADLINES | (
+        _OF_REFERENCE_CLUSTER if subject_of_run(open_run(run)).own_code else {}
+    )
     if not (json and quiet):
-        click.echo("\n".join([cause.signature.words, *_lines(result), f"  logs: {logs}"]))
+        click.echo(
+            "\n".join([cause.signature.words, *_lines(result, headlines), f"  logs: {logs}"])
+        )
     if json:
         print_json({**msgspec.to_builtins(result), "cause": msgspec.to_builtins(cause)})
     return {"found": Exit.VALID, "interrupted": Exit.INTERRUPTED}.get(result.end, Exit.UNKNOWN)
 
 
-def _lines(result: Bisection) -> list[str]:
+def _lines(result: Bisection, headlines: dict[str, str]) -> list[str]:
     lines = [f"  {step.mark:4} {step.commit[:12]}  {_reason(step)}" for step in result.tested]
-    lines.append(_HEADLINES[result.end])
+    lines.append(headlines[result.end])
     candidates = [f"  {commit[:12]} {subject}" for commit, subject in result.candidates.items()]
     if candidates and result.end in ("budget", "interrupted"):
         lines.append("it came with one of these:")
@@ -120,4 +133,6 @@ def _reason(tested: TestedCommit) -> str:
         parts.append(f"it may be the same bug in other words: {runs.similar}")
     if runs.unknown:
         parts.append(f"{runs.unknown} proved nothing")
+    if runs.by_own_harness:
+        parts.append("in its own harness, because today's cannot run it")
     return "; ".join([*parts, runs.error] if runs.error else parts)

@@ -44,6 +44,12 @@ def shrunk_run(run: RunFolder, cause: Cause | None = None) -> RunFolder:
     return RunFolder(run.path / SHRUNK)
 
 
+def smallest_run(run: RunFolder, cause: Cause) -> RunFolder:
+    """Return `run` as it is shrunk for `cause`, or else `run` itself."""
+    shrunk = shrunk_run(run, cause)
+    return shrunk if shrunk.results.exists() else run
+
+
 def measured_rate(run: RunFolder, cause: Cause | None = None) -> FailureRate | None:
     """Return the rate that shrinking has measured for `run`, which may be the shrunk run itself."""
     for folder in (shrunk_run(run, cause).path, run.path):

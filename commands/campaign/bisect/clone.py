@@ -54,6 +54,11 @@ def tracked_files(folder: Path) -> set[str]:
     return {*_git(folder, "ls-tree", "-rz", "--name-only", "HEAD").split("\0")}
 
 
+def has_changes(folder: Path) -> bool:
+    """Return whether files below `folder` differ from the current commit."""
+    return bool(_git(folder, "--no-optional-locks", "status", "--porcelain", "."))
+
+
 def commit_range(repository: Path, good: str, bad: str) -> tuple[str, str]:
     """Return the commits that the user's two revisions name. Raises UserMistake."""
     first = _commit(repository, "--good", good)

@@ -46,35 +46,45 @@ _SEEDS_MAX: Final = 10_000
 ANSWER_FILE: Final = "runs.json"
 
 
-class Request(msgspec.Struct, frozen=True, kw_only=True):
+class Question(msgspec.Struct, frozen=True, kw_only=True):
     """What the process of a commit is to do. `root` is the folder of the project in the clone."""
 
     run: str
     cause: Cause
-    project: Project
     root: str
+    clean_needed: int | None = None
+    distinct: Sequence[Cause] = ()
+    """The other causes that the bad commit has shown."""
+
+
+class Request(Question, frozen=True, kw_only=True):
+    """The question to a commit of a system."""
+
+    project: Project
     jobs: int
     reach: SshAccess
     extensions: dict[str, str]
     """The name of a workload or nemesis -> today's file of it, from `root`."""
-    clean_needed: int | None = None
-    distinct: Sequence[Cause] = ()
-    """The other causes that the bad commit has shown."""
+
+
+def end_when_asked() -> None:
+    """Let the process of a commit end like after Ctrl-C, when it is told to or its parent ends."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    threading.Thread(target=_end_with_parent, daemon=True).start()
 
 
 def run_commit(request_file: str) -> None:
     """In the process of a commit: make its runs, and write what they showed beside the request."""
     file = Path(request_file)
     request = msgspec.json.decode(file.read_bytes(), type=Request)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    threading.Thread(target=_end_with_parent, daemon=True).start()
+    end_when_asked()
     os.environ[SWITCH] = "1"  # nobody asks which files these runs open, so nothing may disturb them
     runs = Runs()
     try:
         failed = results_of_reproducer(open_run(Path(request.run)), request.cause)
         with closing(_repeats(request, file.parent)) as repeats:
             for finished in repeats:
-                _count(runs, finished, request, failed)
+                count_run(runs, finished, request, failed)
                 needed = request.clean_needed
                 if is_rate_measured(runs) if needed is None else mark_of(runs, needed):
                     break
@@ -97,7 +107,7 @@ def list_kept_variables(request_file: str) -> None:
         file.with_name(ANSWER_FILE).write_bytes(msgspec.json.encode(kept))
 
 
-def _count(runs: Runs, finished: Finished | None, request: Request, failed: RunResult) -> None:
+def count_run(runs: Runs, finished: Finished | None, request: Question, failed: RunResult) -> None:
     """Add a repeat of the run that has `failed` to `runs`."""
     if finished is None:
         runs.unknown += 1

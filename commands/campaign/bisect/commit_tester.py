@@ -20,12 +20,7 @@ from cluster.masking.mask import STARS, Secrets
 from cluster.systems.secrets_around import secrets_around
 from cluster.worlds.masked_folder import masking
 from commands.campaign.bisect.clone import Clone, own_environment
-from commands.campaign.bisect.commit_runs import (
-    ANSWER_FILE,
-    Request,
-    list_kept_variables,
-    run_commit,
-)
+from commands.campaign.bisect.commit_runs import ANSWER_FILE, Question, list_kept_variables
 from commands.campaign.bisect.rules import Runs, TestedCommit, mark_of
 from commands.campaign.bisect.todays_files import TodaysFiles
 from commands.campaign.run.cutting_off import OutOfTime
@@ -36,14 +31,15 @@ _CLEANUP_S: Final = 20.0
 
 
 class CommitTester(msgspec.Struct, kw_only=True):
-    """Tests the commits of `clone` until `end_s` of the monotonic clock."""
+    """Tests the commits of `clone` until `end_s` of the monotonic clock, with `work` in a process
+    for each.
+    """
 
     clone: Clone
-    request: Request
+    work: Callable[[str], None]
+    request: Question
     original: Path
     """The folder of the project in the user's checkout."""
-    today: TodaysFiles
-    build: str
     build_folder: Path
     logs: Path
     end_s: float
@@ -54,7 +50,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
         """See `commands.campaign.bisect.bisection.TestCommit`. Raises OutOfTime."""
         log = self.logs / f"{commit[:12]}.log"
         log.write_bytes(b"")
-        problem = self._prepare(commit, log)
+        problem = self._check_out(commit, log) or self._build(log)
         runs = Runs(error=problem) if problem else self._runs(clean_needed, log)
         if clean_needed is None:
             self.request = msgspec.structs.replace(self.request, distinct=runs.other_causes)
@@ -66,8 +62,8 @@ class CommitTester(msgspec.Struct, kw_only=True):
             log=str(log),
         )
 
-    def _prepare(self, commit: str, log: Path) -> str:
-        """Check `commit` out and build it. Return why it cannot run, if it cannot."""
+    def _check_out(self, commit: str, log: Path) -> str:
+        """Check `commit` out. Return why that is not possible, if it is not."""
         try:
             self.clone.check_out(commit)
         except UserMistake as error:  # the remote may have lost an old file
@@ -75,39 +71,21 @@ class CommitTester(msgspec.Struct, kw_only=True):
             log.write_text(self._secrets().mask().text(words), encoding="utf-8")
             return "git cannot get all its files"
         self.build_folder.mkdir(parents=True, exist_ok=True)
-        if self.kept is None:
-            self.kept = self._kept_today(log)
-        if self.build and self._call(["sh", "-c", f"exec </dev/null\n{self.build}"], log):
-            return "it does not build"
-        self._add_todays_files()
         return ""
 
-    def _add_todays_files(self) -> None:
-        root = Path(self.request.root)
-        missing = [name for name in self.today.if_missing if not os.path.lexists(root / name)]
-        for name, place in [*((name, name) for name in missing), *self.today.rules.items()]:
-            source, target = self.original / name, root / place
-            # A link of the commit may lead to the user's own files.
-            if source.is_file() and target.parent.resolve().is_relative_to(self.clone.folder):
-                target.parent.mkdir(parents=True, exist_ok=True)
-                target.unlink(missing_ok=True)
-                shutil.copy(source, target)
-
-    def _kept_today(self, log: Path) -> list[str]:
-        """A commit's own system may load only after its build, or never."""
-        request = msgspec.structs.replace(self.request, root=str(self.original))
-        answer, _ = self._ask(list_kept_variables, request, log)
-        return msgspec.json.decode(answer or b"[]", type=list[str])
+    def _build(self, log: Path) -> str:
+        """Make the commit ready to run. Return why it cannot run, if it cannot."""
+        return ""
 
     def _runs(self, clean_needed: int | None, log: Path) -> Runs:
         request = msgspec.structs.replace(self.request, clean_needed=clean_needed)
-        answer, exit_code = self._ask(run_commit, request, log)
+        answer, exit_code = self._ask(self.work, request, log)
         if not answer:
             return Runs(error=f"its runs ended with exit code {exit_code}")
         runs = msgspec.json.decode(answer, type=Runs)
         return msgspec.structs.replace(runs, error=self._secrets().mask().text(runs.error))
 
-    def _ask(self, work: Callable[[str], None], request: Request, log: Path) -> tuple[bytes, int]:
+    def _ask(self, work: Callable[[str], None], request: Question, log: Path) -> tuple[bytes, int]:
         """Do `work` in a new process; return its answer, which may be empty, and its exit code."""
         file = self.clone.folder.with_name("request.json")
         file.write_bytes(msgspec.json.encode(request))
@@ -142,6 +120,38 @@ class CommitTester(msgspec.Struct, kw_only=True):
             finally:
                 if process.returncode is None:
                     _end(process)
+
+
+class SystemTester(CommitTester, kw_only=True):
+    """Also builds each commit, and gives it the files that come from today."""
+
+    today: TodaysFiles
+    build: str
+
+    def _build(self, log: Path) -> str:
+        if self.kept is None:
+            self.kept = self._kept_today(log)
+        if self.build and self._call(["sh", "-c", f"exec </dev/null\n{self.build}"], log):
+            return "it does not build"
+        self._add_todays_files()
+        return ""
+
+    def _add_todays_files(self) -> None:
+        root = Path(self.request.root)
+        missing = [name for name in self.today.if_missing if not os.path.lexists(root / name)]
+        for name, place in [*((name, name) for name in missing), *self.today.rules.items()]:
+            source, target = self.original / name, root / place
+            # A link of the commit may lead to the user's own files.
+            if source.is_file() and target.parent.resolve().is_relative_to(self.clone.folder):
+                target.parent.mkdir(parents=True, exist_ok=True)
+                target.unlink(missing_ok=True)
+                shutil.copy(source, target)
+
+    def _kept_today(self, log: Path) -> list[str]:
+        """A commit's own system may load only after its build, or never."""
+        request = msgspec.structs.replace(self.request, root=str(self.original))
+        answer, _ = self._ask(list_kept_variables, request, log)
+        return msgspec.json.decode(answer or b"[]", type=list[str])
 
 
 def _end(process: subprocess.Popen[bytes]) -> None:

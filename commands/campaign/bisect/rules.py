@@ -44,6 +44,8 @@ class Runs(msgspec.Struct, kw_only=True):
     unknown: int = 0
     error: str = ""
     """Why there are no further runs."""
+    by_own_harness: bool = False
+    """Of the reference cluster: whether today's harness could not run this commit."""
 
     @property
     def rate(self) -> FailureRate:

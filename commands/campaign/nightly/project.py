@@ -11,7 +11,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from cluster.masking.mask import Mask
+from commands.campaign.project.commits import commit_in, commit_of_checkout, commit_of_system
 from commands.campaign.project.keeping import Used, project_of
+from commands.campaign.subjects.catalogue import subject_of
 from harness.records.night_evidence import Commit, digest
 from harness.records.night_plan import NightPlan, Step
 
@@ -55,29 +57,12 @@ def inputs_of(plan: NightPlan, store: Path) -> str:
 
 
 def commit_of(step: Step) -> Commit:
-    """Return the commit of the repository that has the entry's system, or else the plan."""
-    systems = [Path(one.system) for one in step.scenarios[:1] if Path(one.system).is_absolute()]
-    commits = map(_commit_in, [*(file.parent for file in systems), Path(step.folder)])
-    return next((commit for commit in commits if commit.id), Commit())
-
-
-def _commit_in(folder: Path) -> Commit:
-    """Return the commit of the repository around `folder`. Only tracked files make it dirty, since
-    the store and the results of a build often lie there too.
-    """
-    try:
-        head = _git(folder, "log", "-1", "--no-show-signature", "--format=%H %s")
-        changes = _git(folder, "status", "--porcelain", "--untracked-files=no")
-    except (OSError, subprocess.CalledProcessError):
-        return Commit()
-    commit, _, subject = head.partition(" ")
-    return Commit(commit, subject, is_dirty=bool(changes))
-
-
-def _git(folder: Path, *arguments: str) -> str:
-    command = ["git", "--no-optional-locks", *arguments]
-    done = subprocess.run(command, cwd=folder, capture_output=True, check=True)
-    return done.stdout.decode(errors="replace").strip()
+    """Return the commit of the repository that has the entry's program, or else the plan."""
+    for scenario in step.scenarios[:1]:
+        is_ours = subject_of(scenario.system).own_code
+        if (commit := commit_of_checkout() if is_ours else commit_of_system(scenario.system)).id:
+            return commit
+    return commit_in(Path(step.folder))
 
 
 def build(command: str, folder: Path) -> Build:

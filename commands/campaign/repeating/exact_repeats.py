@@ -37,7 +37,7 @@ from commands.campaign.systems.simulation import first_difference, simulate_syst
 from harness.errors import UserMistake
 from harness.records.explanation import read_explanation
 from harness.records.failure_cause import Cause
-from harness.records.shrunk import shrunk_run
+from harness.records.shrunk import shrunk_run, smallest_run
 from harness.run_result import RunResult
 from harness.scenario import Scenario, load_scenario
 from harness.store import RunFolder
@@ -209,8 +209,7 @@ def likeliest_to_fail(job: Job, cause: Cause) -> Scenario:
 
 def results_of_reproducer(run: RunFolder, cause: Cause) -> RunResult:
     """Return the results of the failure whose scenario `likeliest_to_fail` returns."""
-    shrunk = shrunk_run(run, cause)
-    return (shrunk if shrunk.results.exists() else run).read_results()
+    return smallest_run(run, cause).read_results()
 
 
 def _other_outcomes(outcomes: Outcomes) -> str:

@@ -29,6 +29,8 @@ class Subject(Protocol):
     default_world: str
     quick_seeds: bool = False
     """Whether a simulated seed takes so little time that commands run many of them by default."""
+    own_code: str = ""
+    """The folder of Reprise that has the code under test; ``""`` if that is another program."""
     searching: Searching
     repeating: Repeating
 

@@ -168,7 +168,7 @@ def test_a_commit_whose_large_file_is_lost_is_skipped(lfs_checkout, tmp_path):
     """Its log has the words of git."""
     shutil.rmtree(tmp_path / "hub/.git/lfs")
     good, bad = commit_range(lfs_checkout, "HEAD~1", "HEAD")
-    unused = dict.fromkeys(["request", "today", "build", "build_folder", "end_s"])
+    unused = dict.fromkeys(["work", "request", "build_folder", "end_s"])
 
     with cloned(lfs_checkout, good, bad) as clone:
         tester = CommitTester(clone=clone, original=lfs_checkout, logs=tmp_path, **unused)

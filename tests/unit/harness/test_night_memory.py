@@ -217,9 +217,8 @@ def test_after_a_failed_build_nothing_is_tested(tmp_path):
     for words in (["init"], ["add", "."], ["commit", "-m", "Break it"]):
         subprocess.run([*git, *words], check=True, capture_output=True)
 
-    code, results = nightly(
-        tmp_path, 'build = "ls plan.* && echo no $((6*7)); exit 3"', 'run = "set"'
-    )
+    entry = 'run = "set"\nscenario = { system = "redis" }'
+    code, results = nightly(tmp_path, 'build = "ls plan.* && echo no $((6*7)); exit 3"', entry)
 
     assert (code, results["entries"][0]["runs"]) == (255, [])
     assert "no 42" in Path(results["index"]).read_text()

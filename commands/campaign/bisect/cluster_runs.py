@@ -1,0 +1,147 @@
+"""The runs of one commit of the reference cluster, in a process of their own.
+
+Today's harness simulates the commit's nodes, so a new rule finds an old bug. If the two do not fit
+together, the commit's own harness runs them. Either uses this Python and its libraries.
+"""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import tomllib
+import traceback
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from commands.campaign.bisect.commit_runs import ANSWER_FILE, Question, count_run, end_when_asked
+from commands.campaign.bisect.rules import Runs, is_rate_measured, mark_of
+from commands.campaign.run.outcome import Finished
+from commands.campaign.subjects.catalogue import subject_of_run
+from commands.campaign.subjects.known_names import known_in
+from harness.errors import RunFailed
+from harness.records.shrunk import smallest_run
+from harness.scenario import Scenario, load_scenario
+from harness.store import RunFolder, open_run
+
+_Simulate = Callable[[RunFolder, int | None], Finished]
+"""Runs a reproducer with the seed so many after its own; with None, as it has failed."""
+
+
+class ClusterRequest(Question, frozen=True, kw_only=True):
+    """`code` is the folder of the reference cluster, from `root`."""
+
+    code: str
+
+
+def run_cluster_commit(request_file: str) -> None:
+    """In the process of a commit: make its runs, and write what they showed beside the request."""
+    file = Path(request_file)
+    request = msgspec.json.decode(file.read_bytes(), type=ClusterRequest)
+    end_when_asked()
+    os.environ["PYTHONBREAKPOINT"] = "0"  # one that was committed would wait for ever
+    runs = _runs(request, partial(_in_todays_harness, request))
+    needed = request.clean_needed or 1
+    if mark_of(runs, needed) == "skip" and (runs.error or runs.unknown):
+        own = _runs(request, partial(_in_own_harness, request, file.parent))
+        if mark_of(own, needed) != "skip":
+            runs = replace(own, by_own_harness=True)
+        elif own.error and own.error not in runs.error:
+            runs.error = "; ".join(filter(None, [runs.error, f"its own harness: {own.error}"]))
+    file.with_name(ANSWER_FILE).write_bytes(msgspec.json.encode(runs))
+
+
+def _runs(request: ClusterRequest, simulate: _Simulate) -> Runs:
+    """The run that has failed comes first, because it shows a bad commit at once. But it would make
+    the rate look too high, so there it comes only if no fresh seed has failed.
+    """
+    runs, needed = Runs(), request.clean_needed
+    reproducer = smallest_run(open_run(Path(request.run)), request.cause)
+    failed = reproducer.read_results()
+
+    def run(later: int | None) -> None:
+        finished = simulate(reproducer, later)
+        if (
+            finished.results.valid is True
+            and request.cause.checker not in finished.results.checkers
+        ):
+            runs.without_rule += 1  # an old harness lacks the checker
+        else:
+            count_run(runs, finished, request, failed)
+
+    try:
+        if needed is not None:
+            run(None)
+        while not (is_rate_measured(runs) if needed is None else mark_of(runs, needed)):
+            run(runs.total + 1)
+        if needed is None and not runs.hits:
+            run(None)
+    except Exception as error:  # noqa: BLE001 - the code of a commit may raise anything
+        traceback.print_exc()
+        kind = "" if isinstance(error, RunFailed) else f"it does not run: {type(error).__name__}: "
+        runs.error = kind + str(error).partition("\n")[0]
+    return runs
+
+
+def _in_todays_harness(request: ClusterRequest, run: RunFolder, later: int | None) -> Finished:
+    _import_from_commit(request)
+    scenario = load_scenario(run.read_scenario(), known_in(run))
+    simulate = subject_of_run(run).searching.simulate
+    if later is None:
+        return simulate(scenario, recorded=run.read_tape())
+    return simulate(replace(scenario, seed=scenario.seed + later))
+
+
+def _import_from_commit(request: ClusterRequest) -> None:
+    """Let the package of the reference cluster be that of the commit."""
+    name, file = request.code.replace("/", "."), Path(request.root, request.code, "__init__.py")
+    if name in sys.modules:
+        assert sys.modules[name].__file__ == str(file), "today's nodes must not be loaded before"
+        return
+    if not file.is_file():
+        raise RunFailed(f"it has no {request.code}")
+    spec = importlib.util.spec_from_file_location(name, file)
+    assert spec is not None and spec.loader is not None  # noqa: PT018 - the file exists
+    module = sys.modules[name] = importlib.util.module_from_spec(spec)
+    parent, _, own = name.rpartition(".")
+    setattr(sys.modules[parent], own, module)
+    spec.loader.exec_module(module)
+
+
+def _in_own_harness(
+    request: ClusterRequest, folder: Path, run: RunFolder, later: int | None
+) -> Finished:
+    """Call the commit's command line, but not its script, which would build an environment."""
+    if not Path(request.root, "commands/cli/__main__.py").is_file():  # today's would stand in
+        raise RunFailed("it has no commands/cli")
+    seed = run.read_results().seed + (later or 0)
+    with tempfile.TemporaryDirectory(dir=folder) as store:
+        words = ["run", "--scenario", str(run.scenario), "--seed", str(seed), "--store", store]
+        done = subprocess.run(
+            [sys.executable, "-P", "-m", "commands.cli", *words, "--quiet"],
+            env={**os.environ, "PYTHONPATH": request.root, "TMPDIR": store},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            check=False,
+        )
+        sys.stderr.write(done.stderr)
+        stored = RunFolder(Path(store, "latest"))
+        if not stored.results.exists():
+            last = [f"exit code {done.returncode}", *done.stderr.splitlines()][-1]
+            raise RunFailed(re.sub(r"^reprise: (internal error, )?| \(traceback in .*", "", last))
+        return Finished(
+            scenario=msgspec.convert(tomllib.loads(run.read_scenario()), Scenario),
+            results=stored.read_results(),
+            history=stored.read_history().operations,
+            trace=(),
+            draws={},
+        )
