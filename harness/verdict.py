@@ -11,11 +11,12 @@ smallest value; a fact that is a table (``crash_points_hit``) counts as its sum,
 ``crash_points_hit/reg.after_set`` selects one entry.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
 
+from cluster.trace import Event
 from harness.checkers.acceptance import (
     MASKED,
     MASKED_TRAITS,
@@ -38,7 +39,7 @@ from harness.checkers.composition import (
 )
 from harness.checkers.consequences import mark_consequences
 from harness.checkers.finding import Finding
-from harness.checkers.finding_order import finding_kinds
+from harness.checkers.finding_order import finding_kinds, signed_causes
 from harness.checkers.run.circumstances import with_earlier_losses
 from harness.checkers.run.message_crashes import with_message_crashes
 from harness.checkers.signature import cause_in
@@ -58,6 +59,10 @@ __all__ = [
     "results",
     "safety_checkers",
 ]
+
+
+Explain = Callable[[Mapping[str, Verdict], Mapping[str, Traits], Sequence[Event]], None]
+"""Adds to the findings of a failed run what only its kind of program can tell from the trace."""
 
 
 class FactCollision(HarnessError):
@@ -100,6 +105,7 @@ def judge(
     harness_facts: Mapping[str, Any],
     harness_error: str = "",
     acceptance: Acceptance = NOTHING_ACCEPTED,
+    explain: Explain | None = None,
 ) -> Judgement:
     """Check `run` and return its judgement. Raises FactCollision, unless the `checkers` come from
     `harness.checkers.composition.compose_checkers`.
@@ -126,9 +132,12 @@ def judge(
     )
     verdicts[STIMULI] = _stimuli_verdict(seen)
     sightings = acceptance.mark(verdicts, traits, run)
+    is_read_back = not sightings or was_read_back(verdicts, traits, run)
+    if explain and sightings:
+        explain(verdicts, traits, run.trace)
+        sightings = _without_consequences(sightings, verdicts, traits)
     is_accepted = any(one.is_accepted for one in sightings)
     valid = _merged_checkers(verdicts, excusing=is_accepted)
-    is_read_back = not sightings or was_read_back(verdicts, traits, run)
     masked = masking(verdicts, run, is_read_back=is_read_back) if is_accepted else None
     if masked is not None and valid is not False:
         valid = "unknown"
@@ -145,6 +154,19 @@ def judge(
         sightings=sightings,
         is_read_back=is_read_back,
     )
+
+
+def _without_consequences(
+    sightings: Sequence[Sighting], verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits]
+) -> list[Sighting]:
+    """Return the sightings of the findings that are still causes."""
+    left = {
+        (cause_in(signed).signature, signed.is_accepted)
+        for name, verdict in verdicts.items()
+        if verdict.valid is False
+        for _, signed in signed_causes(name, verdict.evidence, traits[name])
+    }
+    return [seen for seen in sightings if (seen.signature, seen.is_accepted) in left]
 
 
 def safety_checkers(checkers: Iterable[Checker]) -> list[Checker]:

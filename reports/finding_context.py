@@ -9,6 +9,7 @@ from cluster.worlds.activity import Activity
 from harness.history.operation import Operation
 from harness.records.explanation import CodePlaces, CrashStack
 from reports.node_log import NodeLog
+from reports.replica_lanes import PlannedHalt
 
 
 class Context(msgspec.Struct, frozen=True, kw_only=True):
@@ -22,3 +23,4 @@ class Context(msgspec.Struct, frozen=True, kw_only=True):
     activity: Activity | None = None
     stacks: Sequence[CrashStack] = ()
     places: CodePlaces = CodePlaces()
+    planned: Sequence[PlannedHalt] = ()

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.trace import Applied, Event, Fault, Started, Stopped, WorkLost
+from cluster.trace import Applied, Event, Fault, Halted, Started, Stopped, WorkLost
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import FindingKind, alike, summary
 from harness.checkers.invariant_names import name_of, named_finding
@@ -84,6 +84,8 @@ _SHOWN_FIELDS: Final = frozenset(
         "message",
         "is_accepted",
         "is_consequence",
+        "follows",
+        "meaning",
         "stays_down",
         "blocks_pass",
         "hides",
@@ -117,6 +119,8 @@ _SHOWN_FIELDS: Final = frozenset(
         ZEROS,
     }
 )
+_ABOUT_EPOCHS: Final = ("replay-changes-nothing", "rollback-halts", "no-unexpected-halt")
+"""The rules for which a card compares the epochs of entry and row."""
 
 
 class Line(msgspec.Struct, frozen=True, kw_only=True):
@@ -170,7 +174,6 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     group: int
     index: int | None
-    crash_point: str
     epoch_entry: int | None
     epoch_row: int | None
     at_us: int
@@ -180,6 +183,8 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     more: list[tuple[str, str]]
     others: list[Occurrence]
     lines: list[Line]
+    meaning: str = ""
+    """See `Finding.meaning`."""
     left_out: str = ""
     """What `lines` have no room for."""
     spans_us: list[tuple[int, int]] = []
@@ -241,12 +246,15 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     unsynced = unsynced_sentence(files, mounted=not context.simulated)
     if zeros:
         sentences.append(f"Before this, {zeros_phrase(zeros)}.")
+    sentences += filter(None, [_first_step_since_start(found, lines, context.trace)])
+    has_epochs = name_of(found.invariant) in _ABOUT_EPOCHS or not found.meaning
     if found.is_accepted:
         sentences.append("This cause is accepted, so it does not fail the run.")
     rows = [_differing(row) for row in found.get("rows", ())]
     return Card(
         number=number,
         what=what,
+        meaning=found.meaning,
         sentences=[*sentences, unsynced] if unsynced else sentences,
         crashes=where_it_showed(found),
         checker=str(found.get("checker", "")),
@@ -254,8 +262,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         node=str(found.get("node", "")),
         group=int(found.get("group") or 0),
         index=found.get("index") or None,
-        crash_point=_crash_point(found),
-        epoch_entry=found.get("epoch_entry"),
+        epoch_entry=found.get("epoch_entry") if has_epochs else None,
         epoch_row=found.get("epoch_row"),
         at_us=at_ns // 1000 if at_ns >= 0 else -1,
         at=time_phrase(at_ns),
@@ -318,10 +325,21 @@ def _step_line(step: Step, at_ns: int) -> Line:
     )
 
 
-def _crash_point(found: Mapping[str, Any]) -> str:
-    """Return the crash point that the finding mentions. A plain kill or power loss has none."""
-    point = str(found.get("crash_point") or "")
-    return point if "." in point and point in str(found.get("what")) else ""
+def _first_step_since_start(found: Finding, lines: Sequence[Line], trace: Sequence[Event]) -> str:
+    """Point at the recovery if the finding is about the first entry of a restarted replica."""
+    if found.event != "applied" or found.time_ns is None:
+        return ""
+    own = [event for event in trace if (event.node, event.group) == (found.node, found.group)]
+    before = [
+        event for event in own if type(event) in (Applied, Started) and event.at_ns < found.time_ns
+    ]
+    if not before or type(before[-1]) is not Started or before[-1].incarnation == 1:
+        return ""
+    start = [line for line in lines if (line.who, line.sign) == (found.node, "started")]
+    place = next(
+        (f", {line.place}" for line in start if line.at_us == before[-1].at_ns // 1000), ""
+    )
+    return f"{found.node} had applied nothing since it {event_phrase(before[-1])}{place}."
 
 
 def _further(found: Mapping[str, Any]) -> list[tuple[str, str]]:
@@ -454,6 +472,8 @@ def _story(
         frames = code.get(id(event), ())
         stack = shown_stack(frames) if line.here and frames else stacks.get(id(event))
         place = place_phrase(frames)
+        if isinstance(event, Halted) and any(halt.caused(event) for halt in context.planned):
+            line = replace(line, sign="planned", text=f"{line.text} (as planned)")
         lines.append(replace(line, place=place, stack=stack, is_nearest_fault=is_nearest))
     return lines, len({id(one.begin) for one in (*faults, *element.other_faults)} - words.keys())
 

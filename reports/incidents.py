@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import FindingKind
-from harness.checkers.signature import error_and_place
+from harness.checkers.signature import cause_in, error_and_place
 from harness.records.cause_groups import signature_of
 from reports.wording import counted
 
@@ -34,13 +34,17 @@ class Incident(NamedTuple):
 def incidents(kinds: Sequence[FindingKind]) -> list[Incident]:
     """Return each of `kinds` in exactly one incident. Two causes never share one."""
     found = [Incident(kind, []) for kind in kinds if not kind.first.is_consequence]
-    # Only the failure of a node has consequences, see `harness.checkers.consequences`.
+    # Unless a finding names its cause, that is the failure of a node,
+    # see `harness.checkers.consequences`.
     of_nodes = [one for one in found if one.cause.first.node and not one.cause.first.operations]
     down = {one.node for kind in kinds for one in findings_of(kind) if one.stays_down}
     for kind in kinds:
         if not kind.first.is_consequence:
             continue
-        if of_nodes:
+        named = [one for one in found if _signature(one.cause) == kind.first.follows]
+        if named:
+            named[0].consequences.append(kind)
+        elif of_nodes:
             nearest = max(of_nodes, key=lambda one: _nearness(one.cause, kind.first, down))
             nearest.consequences.append(kind)
         else:
@@ -58,6 +62,10 @@ def excused_checkers(found: Sequence[Incident]) -> set[str]:
 def findings_of(kind: FindingKind) -> list[Finding]:
     """Return all findings of one kind."""
     return [kind.first, *kind.others]
+
+
+def _signature(kind: FindingKind) -> str:
+    return cause_in(kind.first).signature.stored
 
 
 def _nearness(cause: FindingKind, consequence: Finding, down: set[str]) -> tuple[bool, bool, bool]:

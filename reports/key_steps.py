@@ -53,10 +53,16 @@ def key_steps(found: Mapping[str, Any], data: ReportData) -> KeySteps:
     lines = lines[: shown[-1] + 1] if shown else lines  # routine may follow in the same instant
     if not any(line.here and (line.sign != "ok" or _is_read(line)) for line in lines[-1:]):
         at_us, who = max(card.at_us, 0), card.node or "checker"
-        lines.append(Line(at_us=at_us, offset="", who=who, sign="", text=card.what, here=True))
+        text = card.what.removeprefix(f"{who} ")  # the step names its node
+        lines.append(Line(at_us=at_us, offset="", who=who, sign="", text=text, here=True))
     while len(lines) > STEPS_MAX:
         lines.remove(max(lines[:-1], key=_routine))
-    replicas = lanes(data.trace, data.results.nodes, card.at_us * 1000 + 1_000_000)
+    replicas = lanes(
+        data.trace,
+        data.results.nodes,
+        card.at_us * 1000 + 1_000_000,
+        lambda event: any(halt.caused(event) for halt in context.planned),
+    )
     states = {
         lane.node: [_state(lane, line) for line in lines]
         for lane in replicas
@@ -78,5 +84,7 @@ def _state(lane: Lane, line: Line) -> str:
     """Return the state of a node at a step. One that it took may share its instant with its end."""
     before = [span.state for span in lane.spans if span.start_us <= line.at_us][-2:] or ["down"]
     if line.who == lane.node and line.sign in _ROUTINE:
-        return next((one for one in before[::-1] if one not in ("down", "halted")), "running")
+        return next(
+            (one for one in before[::-1] if one not in ("down", "halted", "planned")), "running"
+        )
     return before[-1]

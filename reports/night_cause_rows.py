@@ -19,8 +19,9 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.command_name import REPRISE, as_called
+from cluster.crash_points import point_phrase
 from harness.checkers.entries import without_covered
-from harness.checkers.finding_order import summary
+from harness.checkers.finding_order import after_meaning, summary
 from harness.checkers.signature import Cause
 from harness.checkers.traits import PROMISES
 from harness.errors import HarnessError
@@ -341,14 +342,16 @@ def _story(folder: Path, signature: str, *, is_shrunk: bool) -> tuple[str, Story
     if found is None:
         return "", Story()
     key = key_steps(found, read_run(run))
-    return summary(found), Story(_faults(run) if is_shrunk else [], key.steps, key.states)
+    story = Story(_faults(run) if is_shrunk else [], key.steps, key.states)
+    return after_meaning(summary(found), found.meaning), story
 
 
 def _faults(run: RunFolder) -> list[str]:
     faults: list[str] = []
     for fault in tomllib.loads(run.read_scenario()).get("faults", ()):
         value = fault.get("value", {})
-        words = [fault_name(fault["f"]), *fault.get("targets", ()), value.get("point", "")]
+        point = f"at {point_phrase(value['point'])}" if "point" in value else ""
+        words = [fault_name(fault["f"]), *fault.get("targets", ()), point]
         faults += [*map(shown_step, value.get("steps", ()))] or [" ".join(words).strip()]
     if more := len(faults[FAULTS_SHOWN:]):
         return [*faults[:FAULTS_SHOWN], f"and {more} more"]

@@ -20,7 +20,7 @@ from cluster.node_names import first_service
 from cluster.trace import Event
 from cluster.worlds.activity import Activity
 from harness.checkers.checker import verdict_word
-from harness.checkers.finding_order import summary
+from harness.checkers.finding_order import after_meaning, summary
 from harness.checkers.run.struck_faults import STRUCK
 from harness.history.journal import without_collector
 from harness.history.operation import Operation
@@ -117,6 +117,7 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
             activity=self.activity,
             stacks=self.explanation.stacks,
             places=self.explanation.places,
+            planned=halts_on_purpose(self.results, self.trace),
         )
 
 
@@ -133,8 +134,9 @@ def render(data: ReportData) -> str:
     shown = [one for one in every if not one.is_accepted]
     evidence = [found for one in shown for found in findings_of(one.cause)]
     places = logged_lines(evidence, data.logs)
-    found = cards([with_time_of_line(one, places) for one in evidence], data.context)
-    planned = halts_on_purpose(results, data.trace)
+    context = data.context
+    found = cards([with_time_of_line(one, places) for one in evidence], context)
+    planned = context.planned
     needed = stimuli(results)
     idle = idle_facts_of_raft(results.facts) if results.system else []
     violations = found if results.valid is False else []
@@ -213,7 +215,7 @@ def environment() -> Environment:
         keep_trailing_newline=True,
     )
     phrases = (accepted_phrase, options_phrase, time_phrase, version_phrase)
-    for words in (badge_of, counted, signature_of, summary, verdict_word, *phrases):
+    for words in (after_meaning, badge_of, counted, signature_of, summary, verdict_word, *phrases):
         templates.filters[words.__name__] = words
     return templates
 

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from cluster.command_name import REPRISE, as_called
 from cluster.node_names import first_service
+from harness.checkers.finding_order import after_meaning
 from harness.run_result import RunResult
 from harness.verdict import OWN, Stimulus
 from reports.accounts import lack_phrase
@@ -71,7 +72,7 @@ def headline(
 def failure_headline(card: Card, needed_faults: Sequence[str]) -> str:
     """Return a finding, with the faults that shrinking has shown it to need, and no others."""
     where = f"; {card.crashes}" if card.crashes else ""
-    finding = f"{card.what.rstrip('.: ')}{where}."
+    finding = after_meaning(f"{card.what.rstrip('.: ')}{where}.", card.meaning)
     if not needed_faults:
         return finding
     named = [*needed_faults[:_FAULTS_NAMED]]

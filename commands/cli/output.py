@@ -343,6 +343,8 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
     kinds = kinds or alike(results.evidence)
     excused = [kind for one in incidents(kinds) if one.is_accepted for kind in one.consequences]
     kinds = [kind for kind in kinds if _matters(kind.first, results) and kind not in excused]
+    followers = [kind for kind in kinds if kind.first.follows]
+    kinds = [kind for kind in kinds if not kind.first.follows]
     lines = []
     causes = sum(is_cause(kind.first) for kind in kinds) if results.valid is False else 0
     shown = max(FINDINGS_SHOWN, min(causes, CAUSES_SHOWN))
@@ -353,7 +355,11 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
         if kind.others:
             cap = f"; {CAPPED}" if is_capped(results, checker) else ""
             text += f" (and {len(kind.others):,} more like it{cap})"
+        if is_cause(kind.first):
+            lines += _wrapped("  broken:    ", kind.first.meaning)
         lines += _wrapped("  ! ", text)
+    if followers:
+        lines.append(f"  ! with {counted(len(followers), 'consequence')} in the report")
     if more := len(kinds[shown:]):
         lines.append(f"  ! and {counted(more, 'more kind')} of finding in the report")
     if results.valid is False:

@@ -6,8 +6,8 @@ A checker keeps its verdict; `harness.verdict` leaves it out of that of the run.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Mapping, Sequence
+from typing import Final
 
 import msgspec
 from msgspec.structs import force_setattr
@@ -19,7 +19,7 @@ from harness.checkers.entries import EVERY_CAUSE, Entry, escaped, is_covered, pa
 from harness.checkers.evidence import finding, obstructed, untested
 from harness.checkers.exits import ExitSigner
 from harness.checkers.finding import Finding
-from harness.checkers.finding_order import in_order, is_cause
+from harness.checkers.finding_order import is_cause, signed_causes
 from harness.checkers.old_causes import cause_from_stored
 from harness.checkers.run.circumstances import REPAIR, FaultsBefore
 from harness.checkers.run.logged_errors import LoggedErrors
@@ -93,7 +93,7 @@ class Acceptance(msgspec.Struct, frozen=True):
         sightings = []
         for name, verdict in failed.items():
             is_about_data = traits[name].promise == "data" or name == WrongAnswers.name
-            for found, signed in _causes(name, verdict, traits[name]):
+            for found, signed in signed_causes(name, verdict.evidence, traits[name]):
                 sightings.append(self._sighting(signed, faults if is_about_data else None))
                 if sightings[-1].is_accepted:
                     found["is_accepted"] = True
@@ -137,15 +137,6 @@ def _entry(signature: Cause, faults: frozenset[str]) -> Entry:
 
 
 NOTHING_ACCEPTED: Final = Acceptance()
-
-
-def _causes(
-    checker: str, verdict: Verdict, traits: Traits
-) -> Iterator[tuple[dict[str, Any], Finding]]:
-    """Yield each finding that is a cause, and a copy with the signature that results give it."""
-    numbered = [{**found, "place": place} for place, found in enumerate(verdict.evidence)]
-    for signed in filter(is_cause, in_order(checker, numbered, traits)):
-        yield verdict.evidence[signed["place"]], signed
 
 
 def is_excused(verdict: Verdict) -> bool:

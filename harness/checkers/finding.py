@@ -18,6 +18,8 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     """The finding in words, for people; its first line can stand alone."""
     summary: str = ""
     """A sentence that is shown in place of that line."""
+    meaning: str = ""
+    """The guarantee or property that it has broken, such as ``synced writes must survive``."""
 
     # With `checker` these make the signature, see `harness.checkers.signature`.
     invariant: str = ""
@@ -37,6 +39,8 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
 
     is_consequence: bool = False
     """Whether it merely follows from another finding, see `harness.checkers.consequences`."""
+    follows: str = ""
+    """Of a consequence in the reference cluster: the stored signature of its cause."""
     is_accepted: bool = False
     """Whether it does not fail the run, see `harness.checkers.acceptance`."""
     stays_down: bool = False

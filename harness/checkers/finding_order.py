@@ -5,7 +5,7 @@ by the gravity of its promise (`harness.checkers.traits.Promise`). Among equals 
 leads, because it is nearest to the bug. Accepted causes and mere consequences follow all others.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -48,17 +48,29 @@ def finding_kinds(checkers: Mapping[str, Mapping[str, Any]]) -> list[FindingKind
             # In a run that is unknown beside accepted causes, the reason for that comes first.
             is_excused = has_accepted and (kind.first.is_accepted or kind.first.is_consequence)
             rank = (is_excused, severity, is_minor, traits.promise != "data", number > 0, gravity)
-            ordered.append(((*rank, _moment(kind.first)), kind))
+            ordered.append(((*rank, moment(kind.first)), kind))
     return [kind for _, kind in sorted(ordered, key=lambda pair: pair[0])]
 
 
 def in_order(checker: str, findings: Iterable[Mapping[str, Any]], traits: Traits) -> list[Finding]:
     """Return copies of the findings of one checker, its causes first, each with its signature."""
     evidence = [Finding.of({**found, "checker": checker}) for found in findings]
-    evidence.sort(key=lambda found: (not is_cause(found), _moment(found)))
+    evidence.sort(key=lambda found: (not is_cause(found), moment(found)))
     if traits.first_explains_rest:
         evidence[1:] = [one.replace(signed_as=evidence[0].invariant) for one in evidence[1:]]
     return evidence
+
+
+def signed_causes(
+    checker: str, findings: Sequence[dict[str, Any]], traits: Traits
+) -> Iterator[tuple[Finding, Finding]]:
+    """Yield each finding that is a cause or is accepted, and a copy with the signature that results
+    give it.
+    """
+    numbered = [{**found, "place": place} for place, found in enumerate(findings)]
+    for signed in in_order(checker, numbered, traits):
+        if is_cause(signed) or signed.is_accepted:
+            yield Finding.of(findings[signed["place"]]), signed
 
 
 def is_cause(found: Finding) -> bool:
@@ -82,7 +94,12 @@ def summary(found: Mapping[str, Any]) -> str:
     return named_finding(text.split("\n", 1)[0].rstrip(":. "))
 
 
-def _moment(found: Finding) -> tuple[int, bool]:
+def after_meaning(evidence: str, meaning: str) -> str:
+    """Return the `evidence` for a finding after its `Finding.meaning`, if it has one."""
+    return f"{meaning[0].upper()}{meaning[1:]}: {evidence}" if meaning else evidence
+
+
+def moment(found: Finding) -> tuple[int, bool]:
     """Return what orders findings in time: their own time, or that of the last operation that they
     show. Those without either come last.
     """

@@ -24,6 +24,7 @@ __all__ = [
     "causes_of",
     "fails_for",
     "findings_of",
+    "followers_of",
     "main_cause",
     "other_causes",
     "signatures_of",
@@ -48,9 +49,19 @@ def main_cause(results: Mapping[str, Any]) -> Cause | None:
 
 
 def findings_of(cause: Cause, results: Mapping[str, Any]) -> list[Finding]:
-    """Return the findings of a run that have `cause`."""
-    findings = [found for kind in _causing(results) for found in (kind.first, *kind.others)]
+    """Return the findings of a run that have `cause`.
+
+    Those that follow from another cause count: their bug may be there too, and an earlier release
+    has stored them as causes.
+    """
+    kinds = [*_causing(results), *_following(results)]
+    findings = [found for kind in kinds for found in (kind.first, *kind.others)]
     return [found for found in findings if cause.is_shown_by(found)]
+
+
+def followers_of(results: Mapping[str, Any]) -> list[Cause]:
+    """Return the signatures that would be causes of an invalid run, but for an earlier one."""
+    return [cause_in(kind.first).signature for kind in _following(results)]
 
 
 def fails_for(cause: Cause, results: Mapping[str, Any], history: Sequence[Operation]) -> bool:
@@ -81,6 +92,13 @@ def _causing(results: Mapping[str, Any]) -> list[FindingKind]:
     }
     kinds = finding_kinds(failed)
     return [kind for kind in kinds if is_cause(kind.first)] or kinds[:1]
+
+
+def _following(results: Mapping[str, Any]) -> list[FindingKind]:
+    run = RunResult.of(results)
+    if run.valid is not False:
+        return []
+    return [kind for kind in finding_kinds(run.checkers) if kind.first.follows]
 
 
 def _ends_drained(history: Sequence[Operation]) -> bool:

@@ -10,7 +10,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from harness.checkers.finding import Finding
-from harness.checkers.finding_order import summary
+from harness.checkers.finding_order import after_meaning, summary
 from harness.checkers.signature import Cause, cause_in
 from harness.checkers.stored_traits import stored_traits
 from harness.records.crash_causes import Exploration
@@ -85,7 +85,7 @@ def seen_in(run: RunFolder, cause: Cause) -> SeenCause:
     if found is None:
         return seen
     traits = stored_traits(found.checker, results.checkers.get(found.checker, {}))
-    return replace(seen, what=summary(found), promise=traits.promise)
+    return replace(seen, what=after_meaning(summary(found), found.meaning), promise=traits.promise)
 
 
 def seen_in_exploration(found: Exploration) -> tuple[SeenCause, ...]:

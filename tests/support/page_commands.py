@@ -127,6 +127,8 @@ def runner_of(page: Path, command: Command) -> str:
     """The file that runs a command, `MARK`, or ``""``."""
     if command.is_marked:
         return MARK
+    if page.name == "work-on-the-cluster.md":
+        return "benchmarks/proofs/test_cluster_guide.py"
     if page.name == "test-your-database.md":
         return "tests/real/test_tutorial.py"
     if benchmark := _BENCHMARK.match(command.text):

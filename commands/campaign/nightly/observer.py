@@ -24,7 +24,7 @@ from harness.checkers.signature import Cause
 from harness.code_version import environment
 from harness.errors import HarnessError
 from harness.records.fix_evidence import Lack, missing_evidence
-from harness.records.night_causes import KnownCause
+from harness.records.night_causes import FAILING, KnownCause
 from harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
 from harness.records.night_memory import (
     memory_folder,
@@ -46,11 +46,21 @@ from harness.scenario import Scenario
 from harness.store import RunFolder, open_run, write_atomically
 
 
-def causes_in(record: RunRecord) -> list[SeenCause]:
-    """Return every cause of a run, accepted or not. A weakness of a dependency needs no line."""
+def causes_in(record: RunRecord, known: Sequence[KnownCause] = ()) -> list[SeenCause]:
+    """Return every cause of a run, accepted or not. A weakness of a dependency needs no line.
+
+    A `known` cause that is still open is also seen where it follows from another. Otherwise it
+    would count as fixed while an earlier finding hides it.
+    """
     if record.state == TRIAL:
         return []
-    return [
+    hidden = [
+        SeenCause(cause=follower, accept_lines=cause.example.accept_lines)
+        for follower in record.followers
+        for cause in known
+        if cause.state in FAILING and cause.example.has(follower)
+    ]
+    causes = [
         SeenCause(
             cause=one.signature,
             rough=one.rough,
@@ -59,6 +69,7 @@ def causes_in(record: RunRecord) -> list[SeenCause]:
         )
         for one in record.sightings
     ]
+    return [*causes, *hidden]
 
 
 def is_clean(record: RunRecord) -> bool:
@@ -147,7 +158,7 @@ class Observer:
 
     def add_own_run(self, record: RunRecord) -> None:
         """Count a run of the entry itself."""
-        causes = causes_in(record)
+        causes = causes_in(record, self._known)
         self.add_doubt(record)
         if record.state == COUNTED:
             clean = is_clean(record) and bool(struck_kinds(record.facts))

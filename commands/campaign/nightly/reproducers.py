@@ -147,7 +147,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             record = self._run_once(run, Attempt(1, replace(repeatable, seed=seed)))
             is_hit = self._shows(record, cause)
             is_seen = is_seen or is_hit
-            may_hide = any(map(cause.stands_for, causes_in(record)))
+            may_hide = any(map(cause.stands_for, causes_in(record, self.causes)))
             lack = lack_of(record, cause, failed, has_exact_faults=bool(repeatable.faults))
             clean = is_clean(record) and not lack and not may_hide
             sample = with_run(sample, seed, is_hit=is_hit, is_clean=clean)
@@ -192,7 +192,9 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         if record.state == NOT_STARTED:
             raise RunFailed(record.what)
         self.observer.add_program(record.run)
-        causes = [one for one in causes_in(record) if one.cause not in _unfounded(record)]
+        causes = [
+            one for one in causes_in(record, self.causes) if one.cause not in _unfounded(record)
+        ]
         is_kept = any(self._is_news(one) and not self.observer.has_run_of(one) for one in causes)
         for seen in causes:
             self.observer.add_cause(seen, record.run if is_kept else "")
@@ -204,7 +206,9 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         return record
 
     def _shows(self, record: RunRecord, cause: KnownCause) -> bool:
-        return any(cause.is_shown_by(seen, self.today.accept) for seen in causes_in(record))
+        return any(
+            cause.is_shown_by(seen, self.today.accept) for seen in causes_in(record, self.causes)
+        )
 
     def _is_news(self, seen: SeenCause) -> bool:
         """Return whether no stored run shows `seen` on today's program, so that its run stays."""

@@ -18,6 +18,7 @@ from commands.campaign.reference.plan import make_plan
 from commands.campaign.reference.real_worlds import make_world
 from commands.campaign.run.outcome import Finished, final_state, judge_run
 from commands.campaign.run.world_errors import world_errors
+from harness.checkers.reference.first_cause import explain_findings
 from harness.checkers.reference.raft.invariants import RaftChecker
 from harness.generator import SECOND_NS
 from harness.history.journal import Journal
@@ -74,6 +75,7 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
         trace=world.trace(),
         state=state,
         raft=RaftChecker(),
+        explain=explain_findings,
         draws=tape.draws(),
         ledgers=world.ledgers(),
         entry_writes=writes_in(world.ledgers()),

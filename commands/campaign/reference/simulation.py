@@ -20,6 +20,7 @@ from commands.campaign.run.cutting_off import OutOfTime, for_safety, is_cut
 from commands.campaign.run.outcome import Finished, final_state, judge_run
 from commands.campaign.run.stages import report_simulated
 from harness.checkers.checker import Run, Verdict
+from harness.checkers.reference.first_cause import explain_findings
 from harness.checkers.reference.livelock import LivelockFound
 from harness.checkers.reference.raft.invariants import RaftInvariants
 from harness.history.journal import Journal
@@ -118,6 +119,7 @@ def simulate_plan(
         trace=world.trace(),
         state=state,
         raft=_Online(invariants),
+        explain=explain_findings,
         draws=tape.draws(),
         entry_writes=world.entry_writes,
         unmet_faults=world.unmet_faults(),

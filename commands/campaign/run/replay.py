@@ -15,7 +15,7 @@ from commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
 from commands.campaign.run.outcome import Finished
 from harness.checkers.checker import verdict_word
 from harness.errors import UserMistake
-from harness.records.failure_cause import Cause, causes_of, other_causes
+from harness.records.failure_cause import Cause, causes_of, followers_of, other_causes
 from harness.run_result import RunResult
 from harness.scenario import Known, load_scenario
 from harness.store import NotARunFolder, RunFolder
@@ -32,7 +32,8 @@ def chosen_cause(run: RunFolder, signature: str) -> Cause | None:
     causes = causes_of(run.read_results())
     if not signature or not causes:
         return next(iter(causes), None)
-    exact = [one for one in causes if signature in (one.signature.words, one.signature.stored)]
+    every = [*causes, *followers_of(run.read_results())]  # a night may know one of these
+    exact = [one for one in every if signature in (one.signature.words, one.signature.stored)]
     found = exact or [one for one in causes if signature in one.words]
     if len(found) != 1:
         choices = "; ".join(one.signature.words for one in causes)

@@ -335,7 +335,7 @@ class _LostOperations:
             self.synced += self._ledgers.synced(*entries.pop(0)) != []
         else:
             what = (
-                f"{operation.f} of {operation.value!r} was acknowledged by "
+                f"a {operation.f} of the key {request[1]} was acknowledged by "
                 f"{operation.node or 'a node'}, "
                 "but no committed entry holds it"
             )
@@ -366,9 +366,10 @@ class _LostOperations:
                     continue
                 epoch = _last_epoch(state["rows"], key)
                 if epoch is None or epoch < registration.local_epoch:
+                    has = "without that row" if epoch is None else f"with epoch {epoch} in that row"
                     what = (
                         f"the registration of {named} was acknowledged, but {node} ends at entry "
-                        f"{state['applied']} with epoch {epoch} in that row"
+                        f"{state['applied']} {has}"
                     )
                     synced = self._ledgers.synced(state["group"], index)
                     self._lost(

@@ -47,6 +47,7 @@ from harness.checkers.reference.registry.reference_model import (
     RowKey,
     Version,
     reference_registries,
+    row_phrase,
 )
 
 SAME_AFTERWARDS = ("term", "applied", "last_index", "snapshot_index", "state_hash", "rows")
@@ -323,8 +324,8 @@ def _row_problem(
     """Return the problem with one row, or ``""``; `now` is the row at the applied index."""
     matching = [version for version in (now, *ahead) if version.row == row]
     if not matching:
-        actual, expected = (raw.hex() or "absent" for raw in (row, now.row))
-        return f"row {key} is {actual}; at the applied index the log made it {expected}"
+        actual, expected = row_phrase(row), row_phrase(now.row)
+        return f"a writer of key {key[0]} has {actual}; up to there the log gives {expected}"
     if matching[-1].index < floor:
         return f"row {key} is older than its version of entry {floor}, which was claimed durable"
     return ""

@@ -129,9 +129,9 @@ class _History:
         if value != expected:
             source = "nothing" if version is None else f"entry {version.index}"
             what = (
-                f"{operation.node} read {value!r} from {key} at {timestamp}; "
+                f"{operation.node} read {_shown(value)} from {key} at {timestamp}; "
                 f"{source} committed up to "
-                f"then says {expected!r}"
+                f"then says {_shown(expected)}"
             )
             self._violation("reads-match-versions", what, operation)
         elif version is not None and value is None:
@@ -149,3 +149,7 @@ class _History:
                 operations=[operation.index],
             )
         )
+
+
+def _shown(value: Any) -> str:
+    return "no value" if value is None else repr(value)

@@ -18,7 +18,7 @@ replays that no disk has seen, for which only the node's own report is checked.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from cluster.crash_points import point_phrase
@@ -36,6 +36,7 @@ from harness.checkers.reference.registry.reference_model import (
     ReferenceRegistry,
     Version,
     reference_registries,
+    row_phrase,
 )
 from harness.checkers.traits import Tick, Traits
 
@@ -291,8 +292,8 @@ class _RunCheck:
             what = (
                 f"{event.node} decided {event.decision} at entry {event.index} "
                 f"({self._writer_text(event)}, epoch {event.epoch_entry}) "
-                f"and left row {event.row_after.hex() or 'none'}; "
-                f"expected {decision} and {expected.after.row.hex()}"
+                f"and left {row_phrase(event.row_after)}; "
+                f"expected {decision} and {row_phrase(expected.after.row)}"
             )
             self._violation("state-matches-log", what, event)
 
@@ -351,9 +352,9 @@ class _RunCheck:
             return None
         older = before in (b"", *model.rows_before(expected.key, event.index))
         what = (
-            f"{event.node} had row {before.hex() or 'none'} for {self._writer_text(event)} before "
+            f"{event.node} had {row_phrase(before)} for {self._writer_text(event)} before "
             "entry "
-            f"{event.index}; expected {expected.before.row.hex() or 'none'}"
+            f"{event.index}; expected {row_phrase(expected.before.row)}"
         )
         self._violation("rows-never-go-back" if older else "state-matches-log", what, event)
         return None
@@ -486,9 +487,8 @@ class _RunCheck:
                 actual_rows = sorted(state["rows"].values())
                 if expected_rows != actual_rows:
                     what = (
-                        f"{node} ends at entry {state['applied']} with registry rows "
-                        f"{actual_rows}, "
-                        f"expected {expected_rows}"
+                        f"{node} ends at entry {state['applied']} "
+                        f"{_first_difference(actual_rows, expected_rows)}"
                     )
                     fields: dict[str, Any] = {
                         "node": node,
@@ -516,6 +516,17 @@ class _RunCheck:
                 **fields,
             )
         )
+
+
+def _first_difference(actual: Sequence[str], expected: Sequence[str]) -> str:
+    """Return in words how two lists of rows differ; the rows are given in hexadecimal."""
+    lacking, extra = Counter(expected) - Counter(actual), Counter(actual) - Counter(expected)
+    parts = [
+        f"{word} {row_phrase(bytes.fromhex(min(rows)))}"
+        for word, rows in (("with", extra), ("without", lacking))
+        if rows
+    ]
+    return f"{' and '.join(parts)}, against the committed log"
 
 
 def _concurrent_registrations(run: Run) -> int:

@@ -20,7 +20,12 @@ import msgspec
 
 from cluster.reference.encryption.identity import node16
 from cluster.reference.encryption.payloads import Registration
-from cluster.reference.encryption.registry_rows import RegistryRow, encode_row
+from cluster.reference.encryption.registry_rows import (
+    RegistryRow,
+    RegistryValueMalformed,
+    decode_row,
+    encode_row,
+)
 from cluster.trace import Event
 from harness.checkers.reference.raft.committed_log import (
     EncryptionEntry,
@@ -205,3 +210,16 @@ def reference_registries(trace: Sequence[Event]) -> dict[int, ReferenceRegistry]
         group: ReferenceRegistry(encryption_entries(log), group, len(logs))
         for group, log in logs.items()
     }
+
+
+def row_phrase(row: bytes) -> str:
+    """Return a row of the registry in words: ``a row with epochs 1 to 4``."""
+    if not row:
+        return "no row"
+    try:
+        decoded = decode_row(row)
+    except RegistryValueMalformed:
+        return f"a malformed row of {len(row)} bytes"
+    first, last = decoded.first_seen_epoch, decoded.last_seen_epoch
+    epochs = f"epoch {last}" if first == last else f"epochs {first} to {last}"
+    return f"a row with {epochs}"

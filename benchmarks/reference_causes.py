@@ -1,0 +1,169 @@
+"""How many causes a night makes of one bug in the reference cluster, and of two.
+
+    python benchmarks/reference_causes.py [--first 100] [--count 20] [--beside COMMIT]
+
+The faults are those of reference_mutants.py. From number `--first` on, each gets a night of one
+minute without shrinking, until `--count` of them were found. Those also get a night at `--beside`.
+
+The found faults are then paired in their order, each with the next one in another module. A pair
+*shows both* if its night has a cause of each fault, and these are two. It is then run again with
+the causes of either fault accepted, and must still show one of the other.
+
+Two nights run at once. Each leaves its result and the text of its report's first card in the
+folder `--out`, so the same command goes on after an interrupt.
+"""
+
+import argparse
+import html
+import json
+import os
+import re
+import subprocess
+import sys
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import NamedTuple
+
+from other_commit import ROOT, checkout_of
+from reference_mutants import REFERENCE, Fault, drawn_faults
+
+AT_ONCE = 2
+PAIRS = 5
+PLAN = """
+name = "night"
+shrink = "0s"
+accept = "known.txt"
+
+[[entries]]
+name = "registry"
+search = "registry"
+budget = "{budget_s}s"
+scenario = {{ seed = 1 }}
+"""
+
+
+class Night(NamedTuple):
+    """The exit code of a night, and the lines that accept each cause that has failed it."""
+
+    exit_code: int
+    causes: dict[str, list[str]]
+
+
+def night(commit: str, faults: Sequence[Fault], file: Path, accepted: Sequence[str] = ()) -> Night:
+    """Return the night of `commit` with these `faults`, which runs unless `file` has it."""
+    if not file.exists():
+        with checkout_of(commit) as checkout:
+            for fault in faults:
+                plant(fault, checkout)
+            (checkout / "plan.toml").write_text(PLAN.format(budget_s=20 if accepted else 60))
+            (checkout / "known.txt").write_text("".join(f"{line}\n" for line in accepted))
+            done = subprocess.run(
+                [sys.executable, "-m", "commands.cli", "nightly", "plan.toml", "--quiet"],
+                cwd=checkout,
+                env={**os.environ, "PYTHONPATH": str(checkout), "PYTHONDONTWRITEBYTECODE": ""},
+                capture_output=True,
+                check=False,
+            )
+            memory = json.loads((checkout / "store/memory/night/causes.json").read_text())
+            examples = [cause["example"] for cause in memory["causes"] if cause["state"] == "new"]
+            causes = {example["signature"]: example["accept_lines"] for example in examples}
+            for example in examples[:1]:
+                [report] = checkout.glob(f"store/nights/night/*/runs/{example['run']}/report.html")
+                file.with_suffix(".txt").write_text(first_card(report.read_text()))
+        file.write_text(json.dumps(Night(done.returncode, causes)))
+    return Night(*json.loads(file.read_text()))
+
+
+def plant(fault: Fault, checkout: Path) -> None:
+    """Write the module with `fault`. It must be the one from which the fault was drawn."""
+    file = checkout / REFERENCE / fault.module
+    if file.read_bytes() != (ROOT / REFERENCE / fault.module).read_bytes():
+        sys.exit(f"{fault.module} differs from that of the commit; commit it, or take another")
+    file.write_bytes(fault.source)
+
+
+def first_card(page: str) -> str:
+    """Return the headline of a report and its first card, as text."""
+    parts = re.findall(r'(?s)<p class="headline">.*?</p>|<article class="card".*?</article>', page)
+    lines = html.unescape(re.sub(r"<[^>]*>", " ", "\n".join(parts[:2]))).splitlines()
+    return "\n".join(" ".join(line.split()) for line in lines if line.strip())
+
+
+def found_faults(first: int, count: int, out: Path) -> dict[int, Night]:
+    """Return the nights of the first `count` faults that have a cause, and print every night."""
+    faults, found = drawn_faults(), {}
+
+    def tonight(number: int) -> Night:
+        return night("HEAD", [faults[number]], out / f"HEAD-{number}.json")
+
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        for start in range(first, len(faults), AT_ONCE):
+            numbers = range(start, min(start + AT_ONCE, len(faults)))
+            for number, result in zip(numbers, pool.map(tonight, numbers), strict=True):
+                place = f"{faults[number].module}:{faults[number].line}"
+                print(number, place, f"exit code {result.exit_code}", *result.causes, sep=" | ")
+                if result.causes:
+                    found[number] = result
+                if len(found) == count:
+                    return found
+    return found
+
+
+def pairs_of(numbers: Sequence[int], faults: Sequence[Fault]) -> Iterator[tuple[int, int]]:
+    """Yield each number with the next unused one whose fault is in another module."""
+    left = [*numbers]
+    while left:
+        first = left.pop(0)
+        if others := [other for other in left if faults[other].module != faults[first].module]:
+            left.remove(others[0])
+            yield first, others[0]
+
+
+def pair_words(pair: tuple[int, int], alone: dict[int, Night], out: Path) -> str:
+    """Return what the nights of two faults together have shown."""
+    faults = [drawn_faults()[number] for number in pair]
+    name = "-".join(map(str, pair))
+    together = night("HEAD", faults, out / f"pair-{name}.json").causes
+    first, second = (together.keys() & alone[number].causes.keys() for number in pair)
+    shows_both = bool(first and second) and len(first | second) > 1
+    words = [f"pair {name}", "shows both" if shows_both else "DOES NOT SHOW BOTH"]
+    for accepted, other in (pair, pair[::-1]):
+        lines = [line for entries in alone[accepted].causes.values() for line in entries]
+        rest = night("HEAD", faults, out / f"pair-{name}-accepts-{accepted}.json", lines)
+        shows_other = bool(rest.causes.keys() & alone[other].causes.keys())
+        outcome = f"shows {other}" if shows_other else f"DOES NOT SHOW {other}"
+        words.append(f"accepting {accepted}: exit code {rest.exit_code}, {outcome}")
+    return " | ".join(words)
+
+
+def print_counts(commit: str, nights: Sequence[Night]) -> None:
+    """Print how many faults have made how many causes."""
+    counts = Counter(len(result.causes) for result in nights)
+    print(commit, *(f"{counts[causes]} with {causes}" for causes in sorted(counts)), sep=" | ")
+
+
+def main() -> None:
+    """Run the nights, and print their causes."""
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--first", type=int, default=100)
+    parser.add_argument("--count", type=int, default=20)
+    parser.add_argument("--beside", metavar="COMMIT")
+    parser.add_argument("--out", type=Path, default=ROOT / "store" / "reference-causes")
+    options = parser.parse_args()
+    out, beside, faults = options.out, options.beside, drawn_faults()
+    out.mkdir(parents=True, exist_ok=True)
+    found = found_faults(options.first, options.count, out)
+    print_counts("HEAD", [*found.values()])
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        pairs = [*pairs_of([*found], faults)][:PAIRS]
+        print(*pool.map(lambda pair: pair_words(pair, found, out), pairs), sep="\n")
+        if beside:
+            files = [out / f"{beside}-{number}.json" for number in found]
+            planted = [[faults[number]] for number in found]
+            print_counts(beside, [*pool.map(night, [beside] * len(files), planted, files)])
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,153 @@
+"""Finds the first thing that went wrong on each replica, so that one bug is one cause.
+
+A replica that has skipped an entry also has another state than its peers, writes a wrong snapshot
+and answers wrongly. Several checkers report that. Only the order of events decides what follows
+from what; there is no table of checkers.
+
+* A finding *taints* its node from its event on, and a snapshot carries that to its receiver.
+* A signature whose first finding is at a tainted node follows from what has tainted that node.
+* A finding without an event showed at the end of the run, or to a client. It comes after all
+  others, and if it names no node, it follows from the first cause.
+
+An accepted finding taints nothing: a bug behind it must still fail the run.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from math import inf
+from typing import Final, NamedTuple
+
+from cluster.trace import Event, FalseClaim, Installed, Stopped
+from harness.checkers.checker import Verdict
+from harness.checkers.finding import Finding
+from harness.checkers.finding_order import moment, signed_causes
+from harness.checkers.invariant_names import CODES
+from harness.checkers.reference.meanings import meaning_of
+from harness.checkers.signature import Cause, cause_in
+from harness.checkers.trace_views import rare_events
+from harness.checkers.traits import Traits
+
+_WRONG_STATE: Final = frozenset(
+    CODES[name]
+    for name in (
+        "replicas-agree",
+        "rows-never-go-back",
+        "snapshot-matches-state",
+        "state-matches-log",
+    )
+)
+"""Rules about the data of a replica, whose checkers otherwise judge its conduct."""
+
+
+class _Sign(NamedTuple):
+    """A finding as its checker holds it, with what decides its place."""
+
+    found: Finding
+    signature: Cause
+    at_ns: float
+    is_wrong_data: bool
+
+
+class _Taint(NamedTuple):
+    since_ns: float
+    cause: Cause
+
+
+def explain_findings(
+    verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits], trace: Sequence[Event]
+) -> None:
+    """Give the findings of a failed run their meanings, and mark those that follow from another."""
+    for name, verdict in verdicts.items():
+        if verdict.valid is False:
+            for found in map(Finding.of, verdict.evidence):
+                found["meaning"] = meaning_of(name, found)
+    _mark_followers(verdicts, traits, trace)
+
+
+def _mark_followers(
+    verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits], trace: Sequence[Event]
+) -> None:
+    """Make each finding a consequence that follows from an earlier one, and name that cause."""
+    signs = _in_order_of_events(verdicts, traits)
+    accepted = [sign for sign in signs if sign.found.is_accepted]
+    cause_of: dict[Cause, Cause] = {}
+    taints: dict[str, _Taint] = {}
+    for sign in (sign for sign in signs if not sign.found.is_accepted):
+        if repeated := _same_event(sign, accepted):
+            sign.found.update(is_consequence=True, follows=repeated.stored)
+            continue
+        if sign.signature not in cause_of:
+            cause_of[sign.signature] = _tainted_by(sign, taints) or sign.signature
+        cause = cause_of[sign.signature]
+        if cause != sign.signature:
+            sign.found.update(is_consequence=True, follows=cause.stored)
+        since_ns = _harmful_from_ns(sign, trace)
+        if since_ns is not None:
+            _spread(_Taint(since_ns, cause), sign.found.node, taints, trace)
+
+
+def _in_order_of_events(
+    verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits]
+) -> list[_Sign]:
+    """Return the findings of the failed checkers. At one event they keep the checkers' order."""
+    signs = []
+    for name, verdict in verdicts.items():
+        if verdict.valid is not False:
+            continue
+        for found, signed in signed_causes(name, verdict.evidence, traits[name]):
+            is_wrong_data = traits[name].promise == "data" or signed.invariant in _WRONG_STATE
+            # Any other has the time of its victim, such as a write that was lost much later.
+            at_ns = signed.time_ns if signed.event and signed.time_ns is not None else inf
+            signs.append(_Sign(found, cause_in(signed).signature, at_ns, is_wrong_data))
+    return sorted(signs, key=lambda sign: (sign.at_ns, moment(sign.found)))
+
+
+def _same_event(sign: _Sign, accepted: Sequence[_Sign]) -> Cause | None:
+    """Return the accepted cause that `sign` only repeats in the words of another checker."""
+    if sign.is_wrong_data or sign.at_ns == inf:
+        return None
+    place = (sign.at_ns, sign.found.node)
+    same = (other.signature for other in accepted if (other.at_ns, other.found.node) == place)
+    return next(same, None)
+
+
+def _tainted_by(sign: _Sign, taints: Mapping[str, _Taint]) -> Cause | None:
+    """Return the cause that had tainted the node of `sign`, or any node if it has none."""
+    node = sign.found.node
+    before = [
+        taint
+        for tainted, taint in taints.items()
+        if taint.since_ns <= sign.at_ns and (not node or tainted in ("", node))
+    ]
+    return min(before, key=lambda taint: taint.since_ns).cause if before else None
+
+
+def _harmful_from_ns(sign: _Sign, trace: Sequence[Event]) -> float | None:
+    """Return from when other findings can follow from `sign`; None if none can.
+
+    A missing fsync changes nothing until its node loses power. It often shows at every write, and
+    would otherwise hide every other bug.
+    """
+    if sign.found.event != FalseClaim.__struct_config__.tag:
+        return sign.at_ns
+    power_losses_ns = (
+        event.at_ns
+        for event in rare_events(trace)
+        if type(event) is Stopped and (event.node, event.cause) == (sign.found.node, "power")
+        if event.at_ns >= sign.at_ns
+    )
+    return next(power_losses_ns, None)
+
+
+def _spread(taint: _Taint, node: str, taints: dict[str, _Taint], trace: Sequence[Event]) -> None:
+    """Taint `node`, and each node that later installs a snapshot of a tainted one."""
+    if node in taints and taints[node].since_ns <= taint.since_ns:
+        return
+    taints[node] = taint
+    for install in _installs_from(node, taint.since_ns, trace):
+        _spread(_Taint(install.at_ns, taint.cause), install.node, taints, trace)
+
+
+def _installs_from(sender: str, since_ns: float, trace: Sequence[Event]) -> Iterator[Installed]:
+    for event in rare_events(trace):
+        if type(event) is Installed and event.sender == sender and event.at_ns >= since_ns:
+            yield event

@@ -1,0 +1,62 @@
+"""What the findings of the reference cluster mean: the guarantee or property that each has broken.
+
+docs/reference-checks.md has the exact rules. A new invariant needs a row here.
+"""
+
+from typing import Final
+
+from harness.checkers.finding import STIMULUS, Finding
+from harness.checkers.invariant_names import name_of
+
+_OF_INVARIANTS: Final = {
+    "replay-changes-nothing": "replays of an equal epoch must change nothing",
+    "rollback-halts": "rollbacks must halt the replicas",
+    "acknowledged-survives": "synced writes must survive",
+    "collision-halts": "two writers with one short identity must halt the replicas",
+    "rows-never-go-back": "a registered epoch must never be lost or lowered",
+    "store-matches-applied-index": "a restarted store must hold all that it counts as applied",
+    "replicas-agree": "replicas must have the same state after the same entry",
+    "state-matches-log": "a replica's state must follow from the committed log",
+    "no-entry-skipped": "replicas must apply every entry, and none beyond a halt",
+    "no-unexpected-halt": "a replica must not halt at a good entry",
+    "storage-fault-halts": "a replica must halt when its store fails",
+    "requests-never-halt": "an admitted request must not halt the cluster",
+    "durable-means-fsynced": "what a node calls durable must be fsynced",
+    "epochs-never-repeat": "no epoch of a data key may be used twice",
+    "values-encrypted": "values must be stored encrypted",
+    "entries-encrypted": "log entries must be encrypted",
+    "reads-match-versions": "a read must see the version of its timestamp",
+    "keys-never-go-back": "a node's data keys and epochs must never go back",
+    "snapshot-matches-state": "a snapshot must hold the state of its entry",
+    "log-covers-applied-index": "snapshot and log must cover all that was applied",
+    "entries-applied-once": "a store must not get an entry that it already has",
+    "timestamps-increase": "commit timestamps must increase",
+    "linearizability": "clients must see one order of all operations",
+    "no-unexpected-failure": "a node must not fail without a cause",
+    "cluster-recovers": "the cluster must recover once the faults are undone",
+    "no-restart-loop": "a node must be able to start again",
+    "votes-and-log-survive": "votes and acknowledged entries must survive a crash",
+}
+_OF_CHECKERS: Final = {
+    "raft": "nodes must keep the rules of Raft",
+    "isolation": "transactions must be isolated",
+    "bank": "transfers must keep the total and the balances right",
+    "causal": "reads must be causally consistent",
+    "counter": "a counter must match its additions",
+    "fenced-lock": "a lock must have one holder at a time",
+    "long-fork": "readers must agree on the order of writes",
+    "monotonic": "values must never go back",
+    "session": "a session must see its own and earlier writes",
+    "set": "a set must hold exactly what was added",
+    "total-queue": "a queue must deliver what it has accepted",
+    "unique-ids": "no identifier may be returned twice",
+    "availability": "the cluster must serve again once the faults are undone",
+}
+"""For the rules that have no row above."""
+
+
+def meaning_of(checker: str, found: Finding) -> str:
+    """Return the rule that a finding has broken; ``""`` for a checker that is not ours."""
+    if found.invariant == STIMULUS:
+        return ""
+    return _OF_INVARIANTS.get(name_of(found.invariant)) or _OF_CHECKERS.get(checker, "")
