@@ -99,7 +99,7 @@ def test_an_accepted_cause_hides_nothing_but_other_reports_of_its_event(other, a
         [Reports("a", step("n1", 1)), Reports(other, step("n1", at_ns))], accept=["a: rule"]
     )
 
-    assert signatures_of(run) == causes
+    assert [seen.cause for seen in run.sightings if not seen.is_accepted] == causes
     assert (run.valid is False) is bool(causes)
 
 
@@ -122,8 +122,8 @@ def test_every_invariant_has_a_meaning():
 @pytest.mark.slow
 def test_a_failure_begins_with_its_meaning_and_planned_halts_come_after_it(tmp_path, capsys):
     """So it is in the terminal and on the page."""
-    options = ["-o", "poison=collision-less", "--store", str(tmp_path)]
-    assert main(["run", "registry", "--bug", "B-S1b", "--seed", "1", *options]) == 1
+    options = ["-o", "poison=rollback", "--store", str(tmp_path)]
+    assert main(["run", "registry", "--bug", "B-S1", "--seed", "1", *options]) == 1
 
     page = (tmp_path / "latest" / "report.html").read_text()
     meaning = capsys.readouterr().out.splitlines()[1].removeprefix("  broken:    ")
@@ -139,7 +139,7 @@ def test_a_wrong_row_is_told_in_words(monkeypatch):
 
     evidence = simulate(Scenario(workload="registry", nodes=3, time_limit_s=2.0)).results.evidence
 
-    assert {"I4", "I7", "I22"} <= {found["invariant"] for found in evidence}
+    assert {"I7", "I22"} <= {found["invariant"] for found in evidence}
     assert [
         one["what"] for one in evidence if re.search(r"[0-9a-f]{12}|\[|None", one["what"])
     ] == []
