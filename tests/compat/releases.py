@@ -12,6 +12,7 @@ from cluster.worlds.host.archives import unpack
 import reprise
 from commands.cli.error_handling import run_command
 from harness.store import Store
+from reports.loading import write_report
 
 HERE = Path(__file__).parent
 SHORT = ["--time-limit", "1", "--rate", "20", "--nemesis", "none", "--quiet"]
@@ -46,22 +47,28 @@ def missing_fields(commands, capsys, release):
     return {name: fields for name, fields in missing.items() if fields}
 
 
-def read_and_render(store):
-    """Assert that each run is read whole and rendered. Return the sorted names and verdicts."""
+def read_and_render(store, plotted=None):
+    """Assert that each run is read whole and rendered. Return the sorted names and verdicts.
+
+    Plots take seconds, so `plotted` may name the runs that get them.
+    """
     runs = Store(store).runs()
     for run in runs:
         assert json.loads(run.results.read_text()) == dict(run.read_results()), run.path
         assert run.read_history().operations, run.path
         assert run.read_trace(), run.path
         run.report.unlink()
-        assert run_command(["report", str(run.path)]) == 0, run.path
+        if plotted is None or run.test_name in plotted:
+            assert run_command(["report", str(run.path)]) == 0, run.path
+        else:
+            write_report(run)
         assert run.report.exists(), run.path
     return sorted((run.test_name, reprise.load(run.path).valid) for run in runs)
 
 
-def replayed(run, capsys):
+def replayed(run, capsys, *options):
     """Replay `run`, which must succeed, and return the JSON of that."""
-    exit_code = run_command(["replay", str(run), "--json", "--quiet"])
+    exit_code = run_command(["replay", str(run), "--json", "--quiet", *options])
     printed = capsys.readouterr()
     assert exit_code == 0, printed
     return json.loads(printed.out.splitlines()[-1])
