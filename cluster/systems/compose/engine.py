@@ -5,19 +5,23 @@ Compose never starts or builds anything, so it cannot touch the user's project o
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import re
 import shutil
 import subprocess
 import sys
+import tarfile
 import tempfile
+import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
+from typing import IO
 
 from cluster.command_name import CALLED
 from cluster.long_waits import named_wait
@@ -62,11 +66,18 @@ class CommandFailed(ValueError):
     printed = ""
 
 
-def output_of(command: Sequence[str], timeout_s: float = ANSWER_S) -> str:
-    """Return what a command of Docker or Compose prints."""
+def output_of(
+    command: Sequence[str], timeout_s: float = ANSWER_S, given: IO[bytes] | None = None
+) -> str:
+    """Return what a command of Docker or Compose prints; the file `given` is its input."""
     try:
         done = subprocess.run(
-            command, input="", capture_output=True, errors="replace", check=False, timeout=timeout_s
+            command,
+            stdin=given or subprocess.DEVNULL,
+            capture_output=True,
+            errors="replace",
+            check=False,
+            timeout=timeout_s,
         )
     except subprocess.TimeoutExpired:
         raise ValueError(
@@ -152,6 +163,22 @@ def inspected(image: str) -> Keys | None:
 def build_image(context: str, tag: str, options: Sequence[str]) -> None:
     """Build with Docker's command, which uses BuildKit where it can; its Python library cannot."""
     output_of(["docker", "build", "--force-rm", "--tag", tag, *options, "--", context], IMAGE_S)
+
+
+def build_from(files: Mapping[str, bytes], tag: str, options: Sequence[str]) -> None:
+    """Build from a context with these files. It is sent as input, because Docker as a snap cannot
+    see our temporary folders.
+    """
+    with tempfile.TemporaryFile() as context:
+        with tarfile.open(fileobj=context, mode="w") as archive:
+            for name, content in files.items():
+                entry = tarfile.TarInfo(name)
+                entry.size, entry.mode = len(content), 0o755 if content[:2] == b"#!" else 0o644
+                # BuildKit takes a file for one of an earlier build if it has that size and time.
+                entry.mtime = int(time.time())
+                archive.addfile(entry, io.BytesIO(content))
+        context.seek(0)
+        output_of(["docker", "build", "--force-rm", "--tag", tag, *options, "-"], IMAGE_S, context)
 
 
 def images_made_since(began_s: float) -> frozenset[str]:

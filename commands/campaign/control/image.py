@@ -10,13 +10,13 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from cluster.systems.compose.engine import IMAGE_S, NO_PULL, inspected, output_of
+from cluster.systems.compose.engine import IMAGE_S, NO_PULL, build_from, inspected, output_of
+from cluster.systems.compose.image_content import content_hash
 from cluster.worlds.hosts.docker.base import CHANGES, OFFICIAL, bootstrap, bootstrap_tag
 from cluster.worlds.hosts.docker.wheels import IMAGE
 from commands.campaign.control.own_files import library_files, program_files
@@ -83,7 +83,7 @@ def _stage(
     context = {**files, "Dockerfile": recipe.encode()}
     digest = hashlib.sha256()
     for base in bases.values():
-        digest.update(output_of(["docker", "image", "inspect", "-f", "{{.Id}}", base]).encode())
+        digest.update(content_hash(inspected(base) or {}).encode())
     for name, content in sorted(context.items()):
         digest.update(f"{name}\0{len(content)}\0".encode() + content)
     tag = f"{_NAME}:{stage}-{digest.hexdigest()[:12]}"
@@ -92,20 +92,12 @@ def _stage(
     say(f"building {tag} (once)")
     arguments = [f"{name}={base}" for name, base in bases.items()]
     arguments += [name for name in (*_INDEXES, *_PROXIES) if name in os.environ]
-    with tempfile.TemporaryDirectory(prefix="reprise-image-") as scratch:
-        for name, content in context.items():
-            file = Path(scratch, name)
-            file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_bytes(content)
-            file.chmod(0o755 if content.startswith(b"#!") else 0o644)
-        options = [f"--build-arg={argument}" for argument in arguments]
-        try:
-            # With --quiet the old builder too prints the output of a failed step as an error.
-            output_of(
-                ["docker", "build", "-q", "--force-rm", "-t", tag, *options, scratch], IMAGE_S
-            )
-        except ValueError as error:
-            raise ValueError(f"{tag} could not be built: {error}") from None
+    # With --quiet the old builder too prints the output of a failed step as an error.
+    options = ["--quiet", *(f"--build-arg={argument}" for argument in arguments)]
+    try:
+        build_from(context, tag, options)
+    except ValueError as error:
+        raise ValueError(f"{tag} could not be built: {error}") from None
     _remove_old(stage)
     return tag
 
@@ -140,4 +132,5 @@ def _obtain(image: str, say: Say) -> bool:
 
 def _import(archive: Path, tag: str) -> None:
     changes = [f"--change={change}" for change in CHANGES]
-    output_of(["docker", "import", *changes, str(archive), tag], IMAGE_S)
+    with archive.open("rb") as content:  # Docker as a snap cannot see the file
+        output_of(["docker", "import", *changes, "-", tag], IMAGE_S, content)

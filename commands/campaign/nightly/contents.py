@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from cluster.systems.compose.deployment import BUILT
+from cluster.systems.compose.image_content import content_of
 from cluster.worlds.hosts.docker.system_image import ImageSource
 from commands.campaign.project.files import hash_of, is_readable, was_written
 from commands.campaign.project.libraries import LIBRARY, PROGRAM
@@ -71,6 +72,7 @@ class Gatherer:
         # A build that finds its image in the cache makes none, so earlier nights tell too.
         self._built = {name for one in known for name in one.built if build}
         self._known_files = {name for one in known for name in one.files}
+        self._known_others = {part for one in known for part in one.others.values()}
         self._written = {*written}
         self._began_ns = time.time_ns()
         self._files: dict[str, str] = {}
@@ -78,6 +80,7 @@ class Gatherer:
         self._packages: dict[Path, str] = {}
         self._installed: dict[str, str] = {}
         self._others: dict[str, str] = {}
+        self._content_of = cache(content_of)
         self._tracked_hash = cache(lambda folder: tracked_hash(folder, ignored))
 
     def contents(self) -> Contents:
@@ -118,14 +121,18 @@ class Gatherer:
 
     def add_images(self, ids: Mapping[ImageSource, str]) -> None:
         """Add the images of a system. Each build gives another id, so its sources count instead."""
-        built = set()
+        built, of_ids = set(), set()
         for source, image in ids.items():
             if source.image:
                 self._add_named_image(source.image, image)
             elif source.dockerfile:
-                built.add(self._tracked_hash(Path(source.dockerfile).parent) or image)
+                sources = self._tracked_hash(Path(source.dockerfile).parent)
+                built.add(sources or self._content_of(image))
+                of_ids.add(sources or image)
         if built:
-            self._others["the sources of built images"] = digest(sorted(built))
+            self._set_images(
+                "the sources of built images", digest(sorted(built)), digest(sorted(of_ids))
+            )
 
     def _add_named_image(self, name: str, image: str) -> None:
         build = self._build
@@ -134,7 +141,11 @@ class Gatherer:
             self._built.add(name)
             self._others["the sources of the plan's build"] = sources
         else:
-            self._others[f"the image {name}"] = image
+            self._set_images(f"the image {name}", self._content_of(image), image)
+
+    def _set_images(self, name: str, by_content: str, by_id: str) -> None:
+        """Earlier releases stored ids, and an image that still has its id has not changed."""
+        self._others[name] = by_id if by_id in self._known_others else by_content
 
     def _add_files(self, project: Project, home: Path) -> None:
         root = Path(project.root)

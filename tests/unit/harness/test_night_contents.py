@@ -155,7 +155,7 @@ def test_an_exploration_that_lacked_time_is_not_clean(root, monkeypatch, left_ou
 
 
 def test_an_image_of_the_plans_build_counts_by_its_sources(root) -> None:
-    """That holds in a night whose build finds it in the cache too. Other images count by id."""
+    """That holds in a night whose build finds it in the cache too. Others count themselves."""
 
     def tonight(app: str, made: list[str], *known: Contents, redis: str = "7") -> Contents:
         gatherer = Gatherer(known, [], build=PlanBuild(root, frozenset(made)))
@@ -169,6 +169,29 @@ def test_an_image_of_the_plans_build_counts_by_its_sources(root) -> None:
     assert tonight("2", ["2"], first, redis="8").changes_from(first)
     write(root, "app/api.py", "fix")
     assert tonight("3", ["3"], first).changes_from(first)
+
+
+def test_an_image_counts_by_its_layers_and_settings(monkeypatch) -> None:
+    """Its id may change without them. An id that an earlier release has stored still matches."""
+    classic = {"RootFS": {"Layers": ["a"]}, "Config": {"Cmd": ["db"], "User": "", "Image": "x"}}
+    images = {
+        "sha256:1": classic,
+        "sha256:2": classic | {"Config": {"Cmd": ["db"]}},
+        "sha256:3": classic | {"Config": {"Cmd": ["db", "--fsync"]}},
+        "sha256:4": classic | {"RootFS": {"Layers": ["b"]}},
+    }
+    monkeypatch.setattr("cluster.systems.compose.image_content.inspected", images.get)
+
+    def tonight(image: str, *known: Contents) -> Contents:
+        gatherer = Gatherer(known, [])
+        gatherer.add_images({ImageSource(image="db"): image})
+        return gatherer.contents()
+
+    def have_changed(before: Contents) -> list[bool]:
+        return [bool(tonight(image, before).changes_from(before)) for image in images]
+
+    assert have_changed(tonight("sha256:1")) == [False, False, True, True]
+    assert have_changed(Contents(others={"the image db": "sha256:1"})) == [False, True, True, True]
 
 
 def test_an_image_that_a_build_has_only_pulled_is_not_its_own(monkeypatch) -> None:

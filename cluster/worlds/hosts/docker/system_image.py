@@ -7,16 +7,16 @@ is built once.
 from __future__ import annotations
 
 import hashlib
-import shutil
-import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from cluster.long_waits import named_wait
-from cluster.systems.compose.engine import CommandFailed, build_image
+from cluster.systems.compose.engine import CommandFailed, build_from, build_image
+from cluster.systems.compose.image_content import content_hash
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.docker.base import base_image, has_image
 from cluster.worlds.hosts.docker.wheels import IMAGE
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 NAME = "reprise-system"
-_LABEL = "reprise=system-image"
+_LABEL = "--label=reprise=system-image"
 _LOG_LINES = 30
 
 
@@ -64,7 +64,8 @@ def _own_build(dockerfile: Path) -> str:
         raise WorldMissing(f"there is no Dockerfile {dockerfile}")
     hashed = hashlib.sha256(str(dockerfile).encode()).hexdigest()[:12]
     tag = f"{NAME}:own-{hashed}"
-    _build(dockerfile, tag, {})
+    with _building(tag):
+        build_image(str(dockerfile.parent), tag, [f"--file={dockerfile}", _LABEL])
     return tag
 
 
@@ -72,23 +73,21 @@ def _with_packages(
     client: DockerClient, base: str, install: str, say: Callable[[str], None]
 ) -> str:
     file = IMAGE / "Dockerfile.system"
-    content = "\0".join([str(client.images.get(base).id), file.read_text(), install])
+    content = "\0".join([content_hash(client.images.get(base).attrs), file.read_text(), install])
     tag = f"{NAME}:{hashlib.sha256(content.encode()).hexdigest()[:12]}"
     if not has_image(client, tag):
         say(f"building {tag} ({install})")
-        with tempfile.TemporaryDirectory(prefix="reprise-image-") as scratch:
-            shutil.copy(file, Path(scratch, "Dockerfile"))
-            arguments = {"BASE_IMAGE": base, "INSTALL": install}
-            _build(Path(scratch, "Dockerfile"), tag, arguments)
+        arguments = [f"--build-arg=BASE_IMAGE={base}", f"--build-arg=INSTALL={install}"]
+        with _building(tag):
+            build_from({"Dockerfile": file.read_bytes()}, tag, [_LABEL, *arguments])
     return tag
 
 
-def _build(dockerfile: Path, tag: str, arguments: dict[str, str]) -> None:
-    options = [f"--file={dockerfile}", f"--label={_LABEL}"]
-    options += [f"--build-arg={name}={value}" for name, value in arguments.items()]
+@contextmanager
+def _building(tag: str) -> Iterator[None]:
     try:
         with named_wait(f"Docker to build {tag}"):
-            build_image(str(dockerfile.parent), tag, options)
+            yield
     except CommandFailed as error:
         log = "\n".join(error.printed.splitlines()[-_LOG_LINES:])
         raise WorldFailed(f"the image {tag} could not be built:\n{log}") from None

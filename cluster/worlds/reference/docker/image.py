@@ -19,6 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from cluster.systems.compose.image_content import content_hash
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.docker.base import base_image, has_image, known_base
 from cluster.worlds.hosts.docker.command_output import output_of
@@ -116,7 +117,7 @@ def _existing(client: DockerClient, base: str, dockerfile: str) -> str | None:
 
 def _tag(client: DockerClient, base: str, dockerfile: str) -> str:
     inputs = [IMAGE / dockerfile]
-    words = [str(client.images.get(base).id)]
+    words = [content_hash(client.images.get(base).attrs)]
     name = f"{NAME}-sshd"
     if dockerfile == "Dockerfile":
         inputs += [IMAGE / "pyproject.toml", *program_files()]

@@ -20,6 +20,7 @@ from typing import Final, NamedTuple
 from cluster.node_names import by_service
 from cluster.systems.compose.deployment import BUILT, deployment_in
 from cluster.systems.compose.engine import NoDocker, inspected
+from cluster.systems.compose.image_content import content_hash, content_of
 from cluster.systems.services import all_nodes, make_services
 from cluster.systems.system import Node, System
 from cluster.worlds.system.programs import command_of, which
@@ -111,7 +112,11 @@ def take_inventory(scenario: Scenario, system: System | None, usage: Usage) -> I
     if project and project.deployment:
         # Images that are built get other ids on each machine; their files are compared.
         images = project.deployment.images
-        hashes |= {f"image {name}": images[name] for name in images if not name.startswith(BUILT)}
+        hashes |= {
+            f"image {name}": content_of(images[name])
+            for name in images
+            if not name.startswith(BUILT)
+        }
         hashes |= {
             f"value of {one.label}": one.value or "empty" for one in project.deployment.taken
         }
@@ -119,7 +124,7 @@ def take_inventory(scenario: Scenario, system: System | None, usage: Usage) -> I
         for source in image_sources(scenario, system).values():
             with suppress(NoDocker):
                 if source.image and (found := inspected(source.image)):
-                    hashes[f"image {source.image}"] = found["Id"]
+                    hashes[f"image {source.image}"] = content_hash(found)
     runs_here = scenario.world in ("local", "sim") and not deployment
     sources = [one for one in own if one.suffix == ".py"]
     if runs_here:
