@@ -195,7 +195,8 @@ def _night(store: Store, path: Path) -> IndexRow:
         results = _NightResults()
     counts = results.counts
     bad = any(counts.get(grade) for grade in ("error", "failed"))
-    verdict = "invalid" if bad else "unknown" if counts.get("unknown") else "valid"
+    proves_nothing = counts.get("unknown") or counts.keys() == {"skipped"}
+    verdict = "invalid" if bad else "unknown" if proves_nothing else "valid"
     page = path.with_name("index.html")
     entries = [one for one in results.entries if one.get("grade") == "failed"]
     return IndexRow(

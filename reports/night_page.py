@@ -67,6 +67,7 @@ _TONES = {
     "unknown": "unknown",
     "unfinished": "unfinished",
     "passed": "valid",
+    "skipped": "unfinished",
 }
 """Grade -> class in the style sheet that gives its colours."""
 
@@ -98,7 +99,7 @@ def render_night(view: NightView, folder: Path) -> str:
         tones=_TONES,
         time=_time,
         code=code_version.environment()["code"],
-        proved=_proved(view, *view.rows) if set(view.counts) == {"passed"} else [],
+        proved=_proved(view, *view.rows) if view.counts.keys() - {"skipped"} == {"passed"} else [],
         guarantees=partial(_proved, view),
         verdict_of=verdict_of,
         unexpected=_unexpected,
@@ -158,9 +159,10 @@ def _shrink_command(run: RunLine) -> str:
 def render_junit(view: NightView) -> str:
     """Return the run as a test suite of entries, and one of causes if there are any."""
     failures = sum(view.counts.get(grade, 0) for grade in ("failed", "unknown"))
+    skipped = sum(view.counts.get(grade, 0) for grade in ("unfinished", "skipped"))
     head = (
         f'name={quoteattr(view.name)} tests="{len(view.rows)}" failures="{failures}" '
-        f'errors="{view.counts.get("error", 0)}" skipped="{view.counts.get("unfinished", 0)}" '
+        f'errors="{view.counts.get("error", 0)}" skipped="{skipped}" '
         f'time="{sum(row.wall_s for row in view.rows):.3f}"'
     )
     lines = ['<?xml version="1.0" encoding="UTF-8"?>', f"<testsuites><testsuite {head}>"]
@@ -308,6 +310,7 @@ def _junit_result(row: NightRow) -> str:
         "failed": f'<failure type="verdict" message={summary}>{body}</failure>',
         "unknown": f'<failure type="unknown" message={summary}>{body}</failure>',
         "unfinished": f"<skipped message={summary}/>",
+        "skipped": f"<skipped message={summary}/>",
         "passed": f"<system-out>{body}</system-out>",
     }[row.grade]
 

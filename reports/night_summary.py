@@ -21,7 +21,7 @@ from reports.night_cause_rows import CauseRow
 from reports.verdicts import planted_bug
 from reports.wording import counted
 
-GRADES: Final = ("error", "failed", "unknown", "unfinished", "passed")
+GRADES: Final = ("error", "failed", "unknown", "unfinished", "passed", "skipped")
 """The possible results of an entry, in the order in which rows are shown."""
 PAST_SHOWN: Final = 14
 
@@ -138,15 +138,15 @@ def _row(
     failing = [cause for cause in causes if cause.entry == step.name and cause.fails_night]
     now = "unfinished" if outcome is None else grade(step, outcome)
     words = _words(step, outcome)
-    if failing and now in ("passed", "unknown"):
-        now = "failed"
-        words = f"{counted(len(failing), 'cause')} still open; its own runs: {words}"
+    if failing and now in ("passed", "unknown", "skipped"):
+        own = "it was skipped" if now == "skipped" else "its own runs"
+        now, words = "failed", f"{counted(len(failing), 'cause')} still open; {own}: {words}"
     # The runs of reproducers are not in the outcome, and a fixed cause may be back in one of them.
     is_in_doubt = any(cause.entry == step.name and cause.is_in_doubt for cause in causes)
     if is_in_doubt and now == "passed" and step.expect == "valid":
         now, words = "unknown", DOUBT
     before = past[0].grades.get(step.name) if past else now
-    is_new = now not in {"passed", "unfinished", before}
+    is_new = now not in {"passed", "unfinished", "skipped", before}
     if failing and now == "failed":
         is_new = any(cause.state != "open" and len(cause.nights) > 1 for cause in failing)
     grades = [night.grades[step.name] for night in past if step.name in night.grades]
@@ -174,7 +174,7 @@ def _row(
 
 def _flaky(grades: Sequence[str]) -> str:
     """Return the rate of the grades that are not ``passed``, if some are and some are not."""
-    finished = [one for one in grades if one != "unfinished"]
+    finished = [one for one in grades if one not in ("unfinished", "skipped")]
     failed = sum(one != "passed" for one in finished)
     if failed in (0, len(finished)):
         return ""

@@ -25,6 +25,7 @@ _EXITS: Final[dict[str, Exit]] = {
     "failed": Exit.INVALID,
     "unknown": Exit.UNKNOWN,
     "passed": Exit.VALID,
+    "skipped": Exit.UNKNOWN,  # it is the worst only if no entry has run
 }
 
 

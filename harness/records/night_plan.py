@@ -48,6 +48,8 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     """The path of its file of accepted causes."""
     accepts_all: bool = False
     """Whether all its causes are added to that file."""
+    is_optional: bool = False
+    """Whether it is skipped on a machine that cannot run its one world."""
     commit: Commit = Commit()
     built_images: frozenset[str] | None = None
     """The ids of the images that the plan's build has made tonight; None without a build."""

@@ -21,8 +21,8 @@ from harness.run_result import Summary
 ATTEMPTS_MAX = 3
 """How often an entry is started before it is given up."""
 
-Grade = Literal["error", "failed", "unknown", "passed"]
-GRADES: tuple[Grade, ...] = ("error", "failed", "unknown", "passed")
+Grade = Literal["error", "failed", "unknown", "passed", "skipped"]
+GRADES: tuple[Grade, ...] = ("error", "failed", "unknown", "passed", "skipped")
 """From worst to best. An error is worse than a failure: a harness that does not work hides all
 failures.
 """
@@ -70,13 +70,13 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """How an entry ended: ``done``, ``late`` (out of time), ``failed`` (an error of the harness) or
-    ``given-up``.
+    """How an entry ended: ``done``, ``late`` (out of time), ``failed`` (an error of the harness),
+    ``given-up`` or ``skipped`` (it is optional, and its world cannot run here).
 
     `words` is the reason if it is not done; there may be `runs` in any case.
     """
 
-    state: Literal["done", "late", "failed", "given-up"]
+    state: Literal["done", "late", "failed", "given-up", "skipped"]
     wall_s: float
     runs: tuple[RunLine, ...] = ()
     words: str = ""
@@ -215,6 +215,8 @@ def grade(step: Step, outcome: Outcome) -> Grade:
     """Return the grade of `step`: it passes if every run has the expected verdict."""
     if outcome.state in ("failed", "given-up"):
         return "error"
+    if outcome.state == "skipped":
+        return "skipped"
     verdicts = [verdict_word(run.valid) for run in outcome.runs]
     grades: list[Grade] = [
         "passed" if verdict == step.expect else "unknown" if verdict == "unknown" else "failed"

@@ -19,6 +19,7 @@ from commands.campaign.nightly.entry import LOG_FILE, EntryOutput
 from commands.campaign.nightly.entry_budget import run_within_budget
 from commands.campaign.nightly.project import Build, inputs_of
 from commands.campaign.nightly.pruning import prune
+from commands.campaign.nightly.skipping import skipped
 from commands.campaign.nightly.webhook import post_summary
 from commands.campaign.run.places import Say
 from commands.campaign.run.progress import Progress, ShowProgress
@@ -91,6 +92,9 @@ def _run_entries(
         bar.at(number, step.name)
         outcome = given_up(progress.attempts.get(number, 0))
         try:
+            # What has begun may have findings, and so is never skipped.
+            if number not in progress.attempts and (outcome := skipped(step)):
+                (night.step(number) / LOG_FILE).write_text(f"{outcome.words}\n", encoding="utf-8")
             if outcome is None:
                 journal.write(Begun(number))
                 spent_s = try_known_causes(plan, number, night, bar, output.notice)

@@ -66,7 +66,8 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
     `budget` is its time (``90s``, ``4m``, ``1h``). A search uses all of it, unless it finds a
     failure and does not `keep_going`; a run that takes longer is stopped. `expect` is the expected
-    verdict. `accept` replaces the plan's file of accepted causes.
+    verdict. `accept` replaces the plan's file of accepted causes. An `optional` entry is skipped
+    on a machine that cannot run its world.
     """
 
     name: Annotated[str, msgspec.Meta(min_length=1, max_length=100)]
@@ -78,6 +79,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     expect: Expected = "valid"
     keep_going: bool | None = None
     accept: str = ""
+    optional: bool = False
     scenario: dict[str, Any] = {}
 
 
@@ -173,6 +175,11 @@ def _step(entry: Entry, about: PlanContext) -> Step:
             f"search: {what} runs on {scenarios[0].world}; for the reference cluster, "
             "a search runs in simulation"
         )
+    if entry.optional and (len(scenarios) > 1 or scenarios[0].simulated):
+        raise UserMistake(
+            'optional: it needs one world other than sim, such as worlds = ["docker"]; '
+            "write an entry for each world"
+        )
     in_file = parse_toml(about.read(what)) if what.endswith(".toml") else {}
     return Step(
         name=entry.name,
@@ -183,6 +190,7 @@ def _step(entry: Entry, about: PlanContext) -> Step:
         folder=str(about.folder.absolute()),
         fresh="seed" not in entry.scenario and not (entry.run and "seed" in in_file),
         scenarios=tuple(scenarios),
+        is_optional=entry.optional,
         chosen=None if what.endswith(".toml") else frozenset(entry.scenario),
     )
 
@@ -230,7 +238,7 @@ def _with_accepted(step: Step, own: str, of_plan: str, about: PlanContext) -> St
 
 
 def _exploration(entry: Entry, folder: Path) -> Step:
-    for key in ("search", "run", "worlds", "keep_going", "scenario"):
+    for key in ("search", "run", "worlds", "keep_going", "optional", "scenario"):
         if getattr(entry, key):
             raise UserMistake(f"explore and {key} exclude each other")
     return Step(

@@ -38,6 +38,8 @@ def test_the_example_is_a_quarter_of_an_hour() -> None:
     plan = load_plan(read("nightly.toml"), ABOUT)
 
     assert 600 < sum(step.budget_s for step in plan.steps if step.kind == "search") <= 720
+    in_containers = [step for step in plan.steps if step.scenarios[0].world == "docker"]
+    assert in_containers == [step for step in plan.steps if step.is_optional] != []
 
 
 def test_a_workload_gets_the_usual_size_and_the_changes() -> None:
@@ -82,6 +84,8 @@ def test_an_entry_gets_new_seeds_unless_one_is_named(keys: str, in_file: str, fr
         ('name = "night"', "entries: this key is missing"),
         (entry(""), "entries[0] 'one': it needs either search or run"),
         (entry('search = "set"\nworlds = ["local"]'), "a search runs in simulation"),
+        (entry('run = "set"\noptional = true'), "optional: it needs one world other than sim"),
+        (entry('run = "set"\nworlds = ["local", "docker"]\noptional = true'), "needs one world"),
         (entry('search = "sett"'), "did you mean 'set'?"),
         (entry('search = "set"\nexpect = "fine"'), "entries[0].expect: 'fine' is unknown; allowed"),
         (entry('search = "set"\nbudgets = 3'), "did you mean 'budget'? allowed: accept, budget"),

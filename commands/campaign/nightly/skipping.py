@@ -1,0 +1,50 @@
+"""Skip an entry that its plan calls optional, if this machine cannot run its world.
+
+That is asked before the entry begins, and nothing of the entry is built or started for it. So no
+failure of an image, a program or a run is ever excused.
+"""
+
+from __future__ import annotations
+
+import os
+
+from msgspec.structs import replace
+
+from cluster.worlds.errors import WorldFailed, WorldUnavailable
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from commands.campaign.run.places import PLACES, Say, ignore, image_builder, reach_from_environment
+from commands.campaign.run.world_errors import BEFORE_REMEDY, remedies_for
+from commands.campaign.subjects.catalogue import subject_of
+from harness.errors import HarnessError
+from harness.records.night_plan import Step
+from harness.records.night_progress import Outcome
+from harness.scenario import Scenario
+
+
+def skipped(step: Step) -> Outcome | None:
+    """Return the outcome of an entry that is skipped; None if it must run."""
+    if not step.is_optional:
+        return None
+    [scenario] = step.scenarios
+    try:
+        _require_world(scenario)
+    except WorldUnavailable as missing:
+        words = f"it is optional, and the world {scenario.world} cannot run here: {missing}"
+        words = BEFORE_REMEDY.join(filter(None, (words, remedies_for(missing))))
+        return Outcome(state="skipped", wall_s=0.0, words=words)
+    except (WorldFailed, HarnessError, OSError):
+        return None  # the entry meets it again, and reports it
+    return None
+
+
+def _require_world(scenario: Scenario) -> None:
+    if scenario.world != "ssh":
+        needs = replace(subject_of(scenario.system).needs(scenario, ignore), image=_require_docker)
+        PLACES[scenario.world].prepare(needs, SshAccess(), ignore)
+    elif not reach_from_environment(os.environ).hosts:
+        raise WorldUnavailable("REPRISE_HOSTS names no hosts")
+
+
+def _require_docker(_say: Say) -> None:
+    with image_builder():
+        pass
