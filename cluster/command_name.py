@@ -26,7 +26,8 @@ CONTROL_MANUAL = "REPRISE_CONTROL_MANUAL"
 MANUAL_OUTSIDE = os.environ.get(CONTROL_MANUAL)
 
 _WORD = r"""(?:[^\s'"]|'[^']*'|"'")+"""
-_PROGRAM = re.compile(rf"^(?:{_WORD} control(?: --\w+ {_WORD})*|(?:\./)?reprise)(?= )")
+_CONTROL = rf"(?:{_WORD} control|docker[ -]compose run --rm chaos)"
+_PROGRAM = re.compile(rf"^(?:{_CONTROL}(?: --\w+ {_WORD})*|(?:\./)?reprise)(?= )")
 
 
 def _for_importers() -> str:

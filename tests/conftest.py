@@ -12,6 +12,7 @@ import gc
 import os
 import shutil
 import signal
+import subprocess
 import sys
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
@@ -84,10 +85,26 @@ def _loop(program: str) -> Callable[[], str | None]:
     return lambda: shutil.which(program) if able else None
 
 
+def _compose(*, is_first: bool) -> Callable[[], str | None]:
+    """Find Compose 1, or a later one. Both may be on the PATH, under one name."""
+
+    def found() -> str | None:
+        folders = [*os.get_exec_path(), "/usr/libexec/docker/cli-plugins"]
+        for program in filter(None, (shutil.which("docker-compose", path=one) for one in folders)):
+            version = subprocess.check_output([program, "version", "--short"], text=True)
+            if version.startswith("1.") == is_first:
+                return program
+        return None
+
+    return found
+
+
 NEEDS: dict[str, Callable[[], str | None]] = {
     "antithesis": _exists(f"{os.environ.get('TMPDIR', '/tmp')}/reprise-test-libraries/antithesis"),
     "chromium": _program("chromium"),
     "compose": _program("docker-compose"),
+    "compose 1": _compose(is_first=True),
+    "compose 2": _compose(is_first=False),
     "dash": _program("dash"),
     "docker": _program("docker"),
     "etcd": _program("etcd"),

@@ -6,22 +6,30 @@ must be able to read the checkout and its Python.
 
 from __future__ import annotations
 
-import grp
 import json
 import os
 import re
 import shlex
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from zlib import crc32
 
 import pytest
+from control_lab import (
+    LONG_RUN,
+    USER,
+    VOLUME,
+    UserFolder,
+    control_container,
+    folder_of_user,
+    output_of,
+    run_with_all_traces,
+    traces_of,
+    wait_until,
+)
 
 from commands.campaign.control.image import control_base
 from tests.real.test_tutorial import BLOCK, TUTORIAL, write
@@ -34,32 +42,17 @@ pytestmark = [
 ]
 
 ROOT = Path(__file__).parents[2]
-USER = 3_000_000 + os.getpid()
-"""Each worker is another user, with a volume and containers of its own."""
-VOLUME = f"reprise-control-{USER}"
 REPRISE = shlex.quote(str(ROOT / "reprise"))
 CONTROL = f"{REPRISE} control"
 BLOCKS = {where: text for _, where, text in BLOCK.findall(TUTORIAL)}
 POWER_LOSSES = "set --system ./store.toml --nemesis power --time-limit 2"
 
 
-def output_of(*command: object) -> str:
-    return subprocess.check_output([*map(str, command)], text=True).strip()
-
-
-def wait_until(condition: Callable[[], object]) -> None:
-    end_s = time.monotonic() + 300
-    while not condition():
-        assert time.monotonic() < end_s
-        time.sleep(0.5)
-
-
-class Project:
+class Project(UserFolder):
     """The user's folder, with the example stack and the store of the tutorial."""
 
     def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.started: list[subprocess.Popen[str]] = []
+        super().__init__(folder)
         shutil.copytree(ROOT / "examples/compose/stack", folder / "stack")
         for name in ("store.py", "store.toml"):
             write(folder, name, BLOCKS[name])
@@ -67,50 +60,17 @@ class Project:
         (folder / "requirements.txt").write_text("six==1.17.0\n")
         output_of("chown", "-R", f"{USER}:{USER}", folder)
 
-    def start(self, command: str, **variables: str) -> subprocess.Popen[str]:
-        process = subprocess.Popen(
-            shlex.split(command),
-            cwd=self.folder,
-            env=os.environ | {"HOME": str(self.folder), "REPRISE_NO_PULL": "1"} | variables,
-            user=USER,
-            group=USER,
-            extra_groups=[grp.getgrnam("docker").gr_gid],
-            start_new_session=True,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            text=True,
-        )
-        self.started.append(process)
-        return process
-
     def run(self, command: str, exit_code: int = 0, **variables: str) -> str:
-        """Return the output of a command, after which all files must be the user's."""
-        process = self.start(command, **variables)
-        output = "".join(process.communicate())
-
-        assert process.returncode == exit_code, output
-        assert self.files_of_others() == ""
+        output = super().run(command, exit_code, **variables)
         assert (self.folder / "store.py").exists()
         return output
-
-    def files_of_others(self) -> str:
-        return output_of("find", self.folder, "!", "-uid", USER)
 
 
 @pytest.fixture
 def project(require) -> Iterator[Project]:
     require("docker", "runs the control container")
-    if os.geteuid() != 0:
-        pytest.skip("only root can be another user")
-    with tempfile.TemporaryDirectory(prefix="control, ") as folder:
-        made = Project(Path(folder))
+    with folder_of_user(Project) as made:
         yield made
-        for process in made.started:
-            if process.poll() is None:
-                process.terminate()
-                process.communicate()
-        assert VOLUME not in Path("/proc/self/mountinfo").read_text()
-    output_of("docker", "volume", "rm", "--force", VOLUME)
 
 
 def test_the_main_job_in_containers_is_valid(project: Project) -> None:
@@ -182,40 +142,11 @@ def test_a_missing_program_is_installed_as_the_error_says(project: Project) -> N
     assert project.run(f"{advice} {words}").startswith("VALID")
 
 
-def traces_of(run: str) -> set[str]:
-    """Return the kinds of things that the user's run has on this machine."""
-    label = f"--filter=label=reprise.run={run}"
-    found = {
-        "control container": control_container(),
-        "containers": output_of("docker", "ps", "-aq", label),
-        "network": output_of("docker", "network", "ls", "-q", label),
-        "rules": f"reprise_{crc32(run.encode()):08x}" in output_of("nft", "list", "tables"),
-        "mounts": VOLUME in Path("/proc/self/mountinfo").read_text(),
-    }
-    return {kind for kind, exists in found.items() if exists}
-
-
-def control_container() -> str:
-    return output_of("docker", "ps", "-aq", f"--filter=label=reprise.control={USER}")
-
-
-def running_run() -> str:
-    """Return the label of the run whose containers have mounts from the user's volume."""
-    rows = output_of("docker", "ps", "--no-trunc", '--format={{.Label "reprise.run"}} {{.Mounts}}')
-    found = re.search(rf"(?m)^(\S+) .*{VOLUME}/_data/mount-", rows)
-    return found[1] if found else ""
-
-
 @pytest.mark.parametrize("end", ["ctrl-c", "kill-command", "kill-container", "kill-both"])
 def test_an_interrupt_or_a_kill_leaves_nothing(project: Project, end: str) -> None:
     """Only if both are killed does that take the next command."""
-    words = "registry --nodes 3 --world docker -o disk=mounted --nemesis partition"
-    process = project.start(f"{CONTROL} run {words} --time-limit 300 --seed 0")
-    wait_until(lambda: process.poll() is not None or running_run())
-    assert process.poll() is None, process.communicate()
-    run = running_run()
-    wait_until(lambda: process.poll() is not None or len(traces_of(run)) == 5)
-    assert process.poll() is None, process.communicate()
+    process = project.start(f"{CONTROL} {LONG_RUN}")
+    run = run_with_all_traces(process)
 
     if end == "kill-both":
         process.send_signal(signal.SIGSTOP)
@@ -231,6 +162,21 @@ def test_an_interrupt_or_a_kill_leaves_nothing(project: Project, end: str) -> No
         assert "left by" in project.run(f"{CONTROL} run --help")
     assert traces_of(run) == set()
     assert project.files_of_others() == ""
+
+
+def test_only_containers_need_an_engine_that_shares_mounts(project: Project) -> None:
+    """The volume is made a private mount, as on an engine that shares none."""
+    output_of("docker", "volume", "create", VOLUME)
+    place = output_of("docker", "volume", "inspect", "--format={{.Mountpoint}}", VOLUME)
+    command = f"{CONTROL} run {POWER_LOSSES} --seed 0 --world"
+    output_of("mount", "--bind", "--make-private", place, place)
+    try:
+        assert "not fsynced" in project.run(f"{command} local", 1)
+        refusal = project.run(f"{command} docker", 254)
+    finally:
+        output_of("umount", place)
+
+    assert re.search("is not a shared mount.*--world local, which works here", refusal)
 
 
 @pytest.mark.unpinned

@@ -8,3 +8,6 @@ VOLUME = "REPRISE_CONTROL_VOLUME"
 
 FOLDERS = "REPRISE_CONTROL_FOLDERS"
 """The variable with the user's folders, as JSON. The engine has them at the same paths."""
+
+NO_SHARING = "REPRISE_CONTROL_NO_SHARING"
+"""The variable that says why the engine does not see the mounts in `STATE`; empty if it does."""

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from pathlib import Path
 
 import click
 
-from cluster.command_name import CALLED, IN_CONTROL_CONTAINER
+from cluster.command_name import IN_CONTROL_CONTAINER
 from commands.cli.help_page import Command
 from harness.errors import UserMistake
 
@@ -65,7 +64,7 @@ def command(
     assert isinstance(root.command, click.Group)
     if arguments[0] not in root.command.list_commands(root):
         root.command.get_command(root, arguments[0])  # refuses it before an image is built
-    words = ["control"]
+    words: list[str] = []
     for folder in shares:
         words += ["--share", str(folder)]
     for install in installs:
@@ -75,7 +74,7 @@ def command(
     with world_errors():
         return run_in_container(
             arguments,
-            called=f"{CALLED} {shlex.join(words)}",
+            options=words,
             shares=shares,
             installs=installs,
             requirements=requirements.read_bytes() if requirements else b"",

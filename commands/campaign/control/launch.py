@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 import os
 import platform
+import re
 import select
+import shlex
 import shutil
 import signal
 import stat
@@ -19,8 +21,9 @@ import msgspec
 
 from cluster.command_name import CONTROL_COMMAND, CONTROL_MANUAL
 from cluster.systems.compose.engine import output_of
-from cluster.worlds.control_container import FOLDERS, VOLUME
+from cluster.worlds.control_container import FOLDERS, NO_SHARING, VOLUME
 from cluster.worlds.errors import WorldMissing
+from commands.campaign.control.caller import find_caller
 from commands.campaign.control.image import Say, control_base, control_image
 from commands.campaign.control.request import (
     INVALID,
@@ -32,11 +35,13 @@ from commands.campaign.control.request import (
     require_shared,
     run_options,
     shared_folders,
+    sharing_mount,
 )
 from harness.errors import RunFailed, UserMistake
 from harness.manual import HOME
 
 _SUPERVISOR: Final = ("-P", "-m", "commands.campaign.control.supervisor")
+_NO_SHARED_MOUNT: Final = re.compile(r"path .* is not a shared[ a-z]* mount")
 _OF_DOCKER: Final = (1, 125, 126, 127)
 """Exit codes of ``docker run`` itself."""
 _OF_REPRISE: Final = (0, INVALID, 2, 130, 254, 255)
@@ -65,28 +70,32 @@ def engine_facts() -> dict[str, Any]:
 def run_in_container(
     arguments: Sequence[str],
     *,
-    called: str,
+    options: Sequence[str],
     shares: Sequence[Path],
     installs: Sequence[str],
     requirements: bytes,
     say: Say,
 ) -> int:
-    """Return the exit code of ``reprise`` with `arguments`. The commands that it prints begin with
-    `called`. Raises HarnessError and WorldFailed.
+    """Return the exit code of ``reprise`` with `arguments`. The commands that it prints repeat
+    the `options` of ``control``. Raises HarnessError and WorldFailed.
     """
-    folders = shared_folders([_project(), *(folder.resolve() for folder in shares)])
-    require_shared((Path(os.path.realpath(word)) for word in possible_paths(arguments)), folders)
-    facts, volume = engine_facts(), f"reprise-control-{os.getuid()}"
     try:
+        caller = find_caller()
+        folders = shared_folders(map(caller.engine_path, (caller.project, *shares)))
+        paths = map(caller.engine_path, possible_paths(arguments))
+        require_shared(paths, folders, caller.how_to_share)
+        facts, volume = engine_facts(), f"reprise-control-{caller.user}"
         base = control_base(say)
         image = control_image(base, installs, requirements, say)
         volume_path, socket = _make_volume(volume), _socket_of(facts)
     except ValueError as error:
         raise UserMistake(str(error)) from None
-    _remove_unstarted()
+    _remove_unstarted(caller.user)
+    obstacle = _sharing_obstacle(image, volume_path, caller.user)
     own = {
-        CONTROL_COMMAND: called,
-        CONTROL_MANUAL: str(HOME),
+        CONTROL_COMMAND: " ".join([caller.command, *map(shlex.quote, options)]),
+        CONTROL_MANUAL: str(caller.engine_path(HOME)),
+        NO_SHARING: obstacle,
         FOLDERS: json.dumps(folders),
         VOLUME: volume_path,
         "REPRISE_BASE_IMAGE": base,
@@ -95,17 +104,17 @@ def run_in_container(
         arguments=[*arguments],
         variables=passed_variables(os.environ) | own,
         folders=folders,
-        user=os.getuid(),
-        group=os.getgid(),
+        user=caller.user,
+        group=caller.group,
     )
-    options = run_options(
+    of_docker = run_options(
         request,
-        working_folder=str(Path.cwd()),
+        working_folder=str(caller.engine_path(Path.cwd())),
         socket=socket,
         volume=volume,
-        volume_path=volume_path,
+        volume_path="" if obstacle else volume_path,
     )
-    command = ["docker", "run", *options, "--entrypoint=python", image, *_SUPERVISOR]
+    command = ["docker", "run", *of_docker, "--entrypoint=python", image, *_SUPERVISOR]
     code = _attend(command, request)
     if code in _OF_DOCKER:
         raise UserMistake("Docker cannot start the control container; its reason stands above")
@@ -116,18 +125,24 @@ def run_in_container(
     return 1 if code == INVALID else code
 
 
-def _project() -> Path:
-    """Return the top of the git repository that the user is in, or else the current folder."""
-    here = Path.cwd()
-    # A repository at home holds settings, and is no project.
-    above = [folder for folder in (here, *here.parents) if not Path.home().is_relative_to(folder)]
-    return next((folder for folder in above if (folder / ".git").exists()), here)
-
-
 def _make_volume(name: str) -> str:
     """Make a volume if it is missing, and return its path on the engine's machine."""
     output_of(["docker", "volume", "create", name])
     return output_of(["docker", "volume", "inspect", "--format", "{{.Mountpoint}}", name]).strip()
+
+
+def _sharing_obstacle(image: str, volume_path: str, user: int) -> str:
+    """Return why the engine refuses to share mounts with a container, or ``""``.
+
+    Only nodes in containers need that, so all other commands must start without it.
+    """
+    options = ["--rm", "--network=none", f"--label={LABEL}={user}", sharing_mount(volume_path)]
+    try:
+        output_of(["docker", "run", *options, "--entrypoint=true", image])
+    except ValueError as error:  # the start of the control container shows any other failure
+        if refusal := _NO_SHARED_MOUNT.search(str(error)):
+            return refusal[0]
+    return ""
 
 
 def _socket_of(facts: dict[str, Any]) -> str:
@@ -139,9 +154,9 @@ def _socket_of(facts: dict[str, Any]) -> str:
     return url.removeprefix("unix://") if url.startswith("unix://") else SOCKET
 
 
-def _remove_unstarted() -> None:
+def _remove_unstarted(user: int) -> None:
     """Remove this user's control containers whose client was killed before it started them."""
-    filters = [f"--filter=label={LABEL}={os.getuid()}", "--filter=until=10m"]
+    filters = [f"--filter=label={LABEL}={user}", "--filter=until=10m"]
     with suppress(ValueError):  # another command is doing the same
         output_of(["docker", "container", "prune", "--force", *filters])
 

@@ -35,7 +35,7 @@ _OF_THE_MACHINE: Final = re.compile(
     r"|PYTHON(HOME|PATH|STARTUP|USERBASE)|(LC|LD|DYLD|XDG|CONDA|SSL_CERT)_\w+|\w+_CA_BUNDLE"
     r"|DOCKER_(HOST|CONTEXT|CONFIG|CERT_PATH|TLS\w*|API_VERSION)|GIT_(SSL_CAINFO|EXEC_PATH)"
     r"|PIP_(CERT|CONFIG_FILE|FIND_LINKS|PREFIX|ROOT|TARGET|USER)|GITHUB_STEP_SUMMARY"
-    r"|REPRISE_(CALLED_AS|RUNTIME_DIR)"
+    r"|REPRISE_(CALLED_AS|IN_COMPOSE|RUNTIME_DIR)"
 )
 """Variables that name files and settings which the container does not have."""
 
@@ -81,7 +81,7 @@ def possible_paths(arguments: Sequence[str]) -> list[str]:
     return [*filter(None, values), *([] if names_store else ["store"])]
 
 
-def require_shared(paths: Iterable[PurePath], folders: Sequence[str]) -> None:
+def require_shared(paths: Iterable[PurePath], folders: Sequence[str], advice: str) -> None:
     """Raise UserMistake for a path that the container could not read, or whose new files would
     vanish with it.
     """
@@ -89,14 +89,17 @@ def require_shared(paths: Iterable[PurePath], folders: Sequence[str]) -> None:
         if not any(map(path.is_relative_to, (*folders, *_OF_THE_IMAGE))):
             raise UserMistake(
                 f"the control container does not see {path}, but only {', '.join(folders)}; "
-                "add --share FOLDER after the word control"
+                f"{advice}"
             )
 
 
 def run_options(
     request: Request, *, working_folder: str, socket: str, volume: str, volume_path: str
 ) -> list[str]:
-    """Return the options of ``docker run``. `socket` and `volume_path` are the engine's paths."""
+    """Return the options of ``docker run``. `socket` and `volume_path` are the engine's paths.
+
+    Without the latter, the engine does not see what the container mounts.
+    """
     return [
         "--rm",
         "--interactive",
@@ -112,13 +115,18 @@ def run_options(
         f"--workdir={working_folder}",
         _mount("bind", socket, SOCKET),
         _mount("bind", "/sys/fs/cgroup", "/sys/fs/cgroup"),
-        _mount("bind", volume_path, STATE, "bind-propagation=rshared"),
+        sharing_mount(volume_path) if volume_path else _mount("volume", volume, STATE),
         _mount("volume", volume, VOLUME_IN_USE),
         # Runs put overlays there, which cannot lie on an overlay. It must not be a volume: the
         # engine would see a project that is mounted below it, and delete that with the volume.
         f"--tmpfs={_TEMPORARY}:exec,mode=1777",
         *(_mount("bind", folder, folder) for folder in request.folders),
     ]
+
+
+def sharing_mount(volume_path: str) -> str:
+    """Return the option by which the engine sees what a container mounts in the volume."""
+    return _mount("bind", volume_path, STATE, "bind-propagation=rshared")
 
 
 def _mount(kind: str, source: str, target: str, *options: str) -> str:

@@ -15,7 +15,7 @@ from pathlib import Path, PurePath
 import pytest
 
 from cluster import command_name
-from cluster.worlds.control_container import FOLDERS, VOLUME
+from cluster.worlds.control_container import FOLDERS, NO_SHARING, VOLUME
 from cluster.worlds.errors import HostUnfit, WorldMissing, WorldUnavailable
 from cluster.worlds.hosts.docker.engine_paths import EnginePaths
 from cluster.worlds.platforms import CONTROL_INSTEAD
@@ -98,10 +98,11 @@ def test_a_mistake_gets_one_line(monkeypatch, capsys, tmp_path, words, message) 
     assert message in line
 
 
-def outside(tmp_path: Path, of_docker: int, stdout: int = subprocess.PIPE):
+def outside(tmp_path: Path, of_docker: int, stdout: int = subprocess.PIPE, of_probe: str = "exit"):
     """Run a command as on a Mac, with a Docker that keeps the request and exits with this code."""
-    run = f'read -r request; printf %s "$request" >request; exit {of_docker}'
-    answers = f"info) echo {{}};; image) echo [{{}}];; run) {run};;"
+    run = f'read -r request; printf %s "$request" >request; echo "$@" >options; exit {of_docker}'
+    run = f'case "$*" in *--entrypoint=true*) {of_probe};; esac; {run}'
+    answers = f"info) echo {{}};; image) echo [{{}}];; volume) echo /v;; run) {run};;"
     (tmp_path / "docker").write_text(f"#!/bin/sh\ncase $1 in {answers} esac")
     (tmp_path / "docker").chmod(0o755)
     script = MACOS.partition("if __name__")[0] + (
@@ -127,6 +128,17 @@ def test_outside_needs_only_a_command_docker(tmp_path: Path, of_docker: int, our
 
     assert done.returncode == ours, done.stderr
     assert b"traceback" not in done.stderr.lower()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("refusal", ["", "path /v is mounted on / but it is not a shared mount"])
+def test_it_starts_on_an_engine_that_shares_no_mounts(tmp_path: Path, refusal: str) -> None:
+    """It is told why, for the runs in containers. Another failure of Docker is no such reason."""
+    done = outside(tmp_path, 0, of_probe=f"echo 'docker: Error: {refusal}.' >&2; exit 125")
+
+    assert done.returncode == 0, done.stderr
+    assert ("rshared" in (tmp_path / "options").read_text()) == (not refusal)
+    assert json.loads((tmp_path / "request").read_text())["variables"][NO_SHARING] == refusal
 
 
 @pytest.mark.slow

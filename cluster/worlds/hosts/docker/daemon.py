@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 from cluster.command_name import CALLED, IN_CONTROL_CONTAINER
 from cluster.systems.missing_library import install_command
+from cluster.worlds.control_container import NO_SHARING
 from cluster.worlds.errors import HostUnfit, WorldUnavailable
 from cluster.worlds.linux.programs import missing_programs
 from cluster.worlds.platforms import require_linux
@@ -89,9 +90,14 @@ def require_host() -> None:
 
 def require_daemon_here(client: DockerClient) -> None:
     """Raise WorldMissing if the daemon is known to run in a virtual machine, or outside our
-    container.
+    container, or cannot see our disks.
     """
     if IN_CONTROL_CONTAINER:  # it runs where the daemon does
+        if obstacle := os.environ.get(NO_SHARING):
+            raise WorldUnavailable(
+                "Docker's engine cannot give containers the disks that the control container "
+                f"mounts ({obstacle})"
+            )
         return
     with socket.socket(socket.AF_UNIX) as probe:
         probe.connect(os.environ.get("DOCKER_HOST", _SOCKET).removeprefix("unix://"))

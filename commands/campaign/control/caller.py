@@ -1,0 +1,71 @@
+"""Who asks for a control container: a user's shell, or the service ``chaos`` of docker-compose.yml.
+
+That service is root in a container, and has the checkout at another path than Docker's engine.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import platform
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from cluster.command_name import CALLED
+from cluster.systems.compose.engine import output_of
+from harness.manual import HOME
+
+IN_COMPOSE: Final = "REPRISE_IN_COMPOSE"
+"""The variable that the image of the service sets."""
+
+
+class Caller(NamedTuple):
+    """The user who gets the new files, and the folder that the container shares."""
+
+    command: str
+    """The words that start a control container."""
+    user: int
+    group: int
+    project: Path
+    project_of_engine: Path
+    how_to_share: str
+
+    def engine_path(self, path: Path | str) -> Path:
+        """Return the path, without links, under which the engine has a file of this process."""
+        found = Path(os.path.realpath(path))
+        if found.is_relative_to(self.project):
+            return self.project_of_engine / found.relative_to(self.project)
+        return found
+
+
+def find_caller() -> Caller:
+    """Return the caller of this process. Raises ValueError if Docker fails."""
+    if IN_COMPOSE in os.environ:
+        return _compose_service()
+    project, advice = _project(), "add --share FOLDER after the word control"
+    return Caller(f"{CALLED} control", os.getuid(), os.getgid(), project, project, advice)
+
+
+def _project() -> Path:
+    """Return the top of the git repository that the user is in, or else the current folder."""
+    here = Path.cwd()
+    # A repository at home holds settings, and is no project.
+    above = [folder for folder in (here, *here.parents) if not Path.home().is_relative_to(folder)]
+    return next((folder for folder in above if (folder / ".git").exists()), here)
+
+
+def _compose_service() -> Caller:
+    """Compose does not say who has called it, so the owner of the checkout stands for the user."""
+    # Docker names the host of a container after its id.
+    [own] = json.loads(output_of(["docker", "container", "inspect", platform.node()]))
+    sources = {mount["Destination"]: mount["Source"] for mount in own["Mounts"]}
+    is_first = own["Config"]["Labels"].get("com.docker.compose.version", "").startswith("1.")
+    owner = HOME.stat()
+    return Caller(
+        f"{'docker-compose' if is_first else 'docker compose'} run --rm chaos",
+        owner.st_uid,
+        owner.st_gid,
+        HOME,
+        Path(sources[str(HOME)]),
+        "put your files there",
+    )
