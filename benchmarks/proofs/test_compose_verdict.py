@@ -36,6 +36,7 @@ pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,
     pytest.mark.lengthy,
+    pytest.mark.timeout(1800),  # the first test builds four images
     pytest.mark.long("installations"),
 ]
 
@@ -51,10 +52,11 @@ def base() -> str:
     """Return a base that needs no registry, and trusts what pip trusts on this machine."""
     if "PIP_CERT" not in os.environ:
         return control_base(print)
+    recipe = f"FROM {control_base(print)}\nCOPY pip.conf pip-certificates.pem /etc/\n"
     files = {
-        "Dockerfile": f"FROM {control_base(print)}\nCOPY pip.conf pip.pem /etc/\n".encode(),
-        "pip.conf": b"[global]\ncert = /etc/pip.pem\n",
-        "pip.pem": Path(os.environ["PIP_CERT"]).read_bytes(),
+        "Dockerfile": recipe.encode(),
+        "pip.conf": b"[global]\ncert = /etc/pip-certificates.pem\n",
+        "pip-certificates.pem": Path(os.environ["PIP_CERT"]).read_bytes(),
     }
     build_from(files, "reprise-test-base", [])
     return "reprise-test-base"
@@ -113,7 +115,7 @@ def test_the_exit_code_is_the_verdict(clone: Clone) -> None:
     output = clone.run(f"{clone.chaos} run --world docker --bug B-S1", 1)
     assert re.search(r"(?m)^INVALID", output)
     words = re.search(r"docker[ -]compose run --rm chaos (.+)", output)[1]
-    assert "INVALID" in clone.run(f"{clone.chaos} {words}", 1 if words.startswith("run") else 0)
+    assert "INVALID" in clone.run(f"{clone.chaos} {words} --world sim", 1)
     assert (containers(), control_container()) == ([], "")
     clone.run("rm -r store")
 

@@ -32,7 +32,7 @@ def output_of(*command: object) -> str:
 
 
 def wait_until(condition: Callable[[], object]) -> None:
-    end_s = time.monotonic() + 300
+    end_s = time.monotonic() + 900  # images may have to be built
     while not condition():
         assert time.monotonic() < end_s
         time.sleep(0.5)
