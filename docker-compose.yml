@@ -25,6 +25,7 @@ x-build: &build
 x-node: &node
   image: reprise-node
   pull_policy: never
+  depends_on: [n1]  # which builds the image; Compose 1 would otherwise try to pull it
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   read_only: true
@@ -48,6 +49,7 @@ services:
   n1:
     <<: *node
     build: {<<: *build, target: node}  # for all five: builds of one image at the same time may collide
+    depends_on: []
     command: ["n1=n1:7000,n2=n2:7000,n3=n3:7000,n4=n4:7000,n5=n5:7000", "--name", "n1"]
     ports: ["127.0.0.1:17001:7000"]
     volumes: ["n1:/node"]

@@ -40,6 +40,7 @@ def test_up_starts_five_nodes_and_nothing_privileged() -> None:
     for name, node in started.items():
         assert (node["cap_drop"], node["volumes"]) == (["ALL"], [f"{name}:/node"])
         assert not {"privileged", "cap_add", "devices", "pid", "network_mode"} & {*node}
+        assert "build" in node or node["depends_on"] == ["n1"], "its image would be pulled"
 
 
 def test_a_build_has_its_stage_and_its_files() -> None:
