@@ -56,6 +56,6 @@ def assert_operations(folder: Path) -> None:
         found = []
         for row in frame.itertuples(index=False):
             times = [None if time != time else time.value for time in row[5:8]]  # noqa: PLR0124 - NaT
-            texts = [None if text != text else text for text in (row[2], *row[8:])]  # noqa: PLR0124
+            texts = [None if text != text else text for text in (row[2], *row[8:10])]  # noqa: PLR0124
             found.append((*row[:2], texts[0], *row[3:5], *times, *texts[1:]))
         assert found == expected

@@ -123,7 +123,7 @@ def test_every_invariant_has_a_meaning():
 def test_a_failure_begins_with_its_meaning_and_planned_halts_come_after_it(tmp_path, capsys):
     """So it is in the terminal and on the page."""
     options = ["-o", "poison=rollback", "--store", str(tmp_path)]
-    assert main(["run", "registry", "--bug", "B-S1", "--seed", "1", *options]) == 1
+    assert main(["run", "registry", "--bug", "B-S1c", "--seed", "1", *options]) == 1
 
     page = (tmp_path / "latest" / "report.html").read_text()
     meaning = capsys.readouterr().out.splitlines()[1].removeprefix("  broken:    ")
