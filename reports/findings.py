@@ -174,6 +174,8 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     group: int
     index: int | None
+    crash_point: str
+    """The id of the crash point that `what` tells of; for programs, since pages show `what`."""
     epoch_entry: int | None
     epoch_row: int | None
     at_us: int
@@ -262,6 +264,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         node=str(found.get("node", "")),
         group=int(found.get("group") or 0),
         index=found.get("index") or None,
+        crash_point=_crash_point(found),
         epoch_entry=found.get("epoch_entry") if has_epochs else None,
         epoch_row=found.get("epoch_row"),
         at_us=at_ns // 1000 if at_ns >= 0 else -1,
@@ -323,6 +326,12 @@ def _step_line(step: Step, at_ns: int) -> Line:
         text=step.text,
         here=False,
     )
+
+
+def _crash_point(found: Mapping[str, Any]) -> str:
+    """Return the crash point that the finding mentions. A plain kill or power loss has none."""
+    point = str(found.get("crash_point") or "")
+    return point if "." in point and point in str(found.get("what")) else ""
 
 
 def _first_step_since_start(found: Finding, lines: Sequence[Line], trace: Sequence[Event]) -> str:

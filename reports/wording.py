@@ -100,7 +100,6 @@ _FACT_NAMES: Final = {
     "crash_points_hit": "faults at crash points",
     "entries_replayed_after_kills": "entries replayed after kills",
     "exact_faults": "exact faults and steps begun",
-    "faults": "changes by the nemesis, undoing included",
     "installs": "snapshots installed",
     "kills_before_snapshot": "kills between apply and snapshot",
     "lost_sync_writes": "lost synced writes",

@@ -89,7 +89,8 @@ def test_a_valid_run_names_what_it_did_not_exercise(more, gaps, tmp_path, capsys
 
     assert main([*words, "--store", str(tmp_path)]) == 0
     result = reprise.load(tmp_path / "latest")
-    lines = capsys.readouterr().out.splitlines()
+    _, of_kills, *lines = capsys.readouterr().out.splitlines()
+    assert "between apply and snapshot" in of_kills
     missing = [line.split()[:2] for line in lines if "not exercised" in line]
     assert missing == [["–", gap.split()[0]] for gap in gaps]
     assert sum("✓" in line for line in lines) == 3 - len(gaps)

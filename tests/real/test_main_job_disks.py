@@ -51,7 +51,7 @@ def test_with_mounted_disks_nothing_is_taken_on_trust(tmp_path, require):
 
     code, output = run(tmp_path)
 
-    assert (code, output.count("✓")) == (0, 2), output
+    assert (code, output.count("✓")) == (0, 3), output
     assert "trust" not in output.partition("report:")[0]
 
 
@@ -90,5 +90,5 @@ def test_without_mounted_disks_the_ticks_say_what_was_taken_on_trust(variable, t
     code, output = run(tmp_path, **{variable: "/nowhere"})
 
     assert code == 0, output
-    assert "1 of 1, older epochs included; 1 taken on trust" in output
+    assert "1 of 1 at all restarts, and 0 of an older epoch; 1 taken on trust" in output
     assert "the fsyncs of 2 taken on trust" in output

@@ -74,24 +74,28 @@ def begun_faults(history: Sequence[Operation], record: Sequence[StruckFault]) ->
     completions = [*operations[1::2], None]
     begun = [Begun(*pair, []) for pair in zip(operations[::2], completions, strict=False)]
     for fault in record:
-        before = [each for each in begun if each.invocation.time_ns <= fault.at_ns]
-        # In a simulation, several operations may begin at the very moment of the fault.
-        first = sum(each.invocation.time_ns < fault.at_ns for each in before) - 1
-        candidates = before if fault.point else before[max(first, 0) :]
+        candidates = [each for each in begun if each.invocation.time_ns <= fault.at_ns]
+        earlier = [each for each in candidates if each.invocation.time_ns < fault.at_ns]
+        if fault.point:
+            # The order for a crash point stays in force, and the newest is the likeliest.
+            candidates = earlier[::-1]
+        else:
+            # In a simulation, several operations may begin at the very moment of the fault.
+            candidates = earlier[-1:] + candidates[len(earlier) :]
         fitting = [each for each in candidates if _may_have_made(each, fault)]
-        open_ones = [each for each in fitting if not _has(each, fault)]
-        if fitting:
-            # An order for a crash point replaces an earlier one that never struck.
-            owner = fitting[-1] if fault.point else (open_ones or fitting)[0]
+        without_one = [each for each in fitting if not _has(each, fault)]
+        for owner in (without_one or fitting)[:1]:
             owner.struck.append(fault)
     return begun
 
 
 def _may_have_made(begun: Begun, fault: StruckFault) -> bool:
     f, value = begun.invocation.f, _outcome(begun)
+    is_over = begun.completion is not None and begun.completion.time_ns < fault.at_ns
+    if fault.point and is_over and f != "arm":  # the others disarm before they end
+        return False
     if f == "episode":
-        is_over = begun.completion is not None and begun.completion.time_ns < fault.at_ns
-        return not (fault.point and is_over)
+        return True
     is_of_a_node = fault.target and ">" not in fault.target
     is_aimed_at = not is_of_a_node or fault.target in value.get("nodes", [fault.target])
     if fault.point:

@@ -192,7 +192,7 @@ def test_the_image_gets_the_checkout_as_a_package() -> None:
     assert {"reprise.pth", "reprise/api.py", "reprise/packages/cluster/image/Dockerfile"} < {
         *program_files()
     }
-    assert b"!= 'aarch64') and extra == 'systems'\n" in b"".join(library_files().values())
+    assert b"!= 'x86_64')) and extra == 'systems'\n" in b"".join(library_files().values())
 
 
 def test_only_a_refusal_that_it_would_end_names_it() -> None:

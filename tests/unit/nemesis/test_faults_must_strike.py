@@ -90,7 +90,9 @@ def test_a_missed_kill_is_unknown_however_the_scenario_is_given(tmp_path, monkey
     monkeypatch.chdir(tmp_path)
     Path("missed.toml").write_text(MISSED_KILL)
     Path("allowed.toml").write_text(f"must_strike = false\n{MISSED_KILL}")
-    Path("plan.toml").write_text('[[entries]]\nname = "a"\nrun = "missed.toml"\nbudget = "1m"\n')
+    Path("plan.toml").write_text(
+        'name = "plan"\n[[entries]]\nname = "a"\nrun = "missed.toml"\nbudget = "1m"\n'
+    )
 
     assert main(["run", "--scenario", "missed.toml"]) == 2
     assert "snapshot is due (snap.trigger), never" in " ".join(capsys.readouterr().out.split())

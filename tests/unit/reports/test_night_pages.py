@@ -209,7 +209,9 @@ def test_a_failure_is_told_from_the_entry_that_caused_it_to_the_command(
     page = next(tmp_path.glob("nights/*/*/index.html")).read_text()
     failure, _its_entry, passed = page.split("<article")[1:]
     steps = failure.partition('class="steps"')[2].partition("</ol>")[0]
-    assert re.search(r"row advanced.*crash point.*killed.*halted at entry", steps, re.DOTALL)
+    assert re.search(
+        r"row advanced.*kill at the point where.*killed.*halted at entry", steps, re.DOTALL
+    )
     assert len(set(re.findall(r"writer \w+", failure))) == 1
     assert not re.search(r"n498|[0-9a-f]{16}", failure)
     assert "synced writes survived" in passed

@@ -173,6 +173,10 @@ def test_the_questions_of_the_documentation_are_answered(
     refused = sum(b.error == "NotLeader" for _, b in pairs)
     cut = sum(5e9 <= a.time_ns <= 6.4e9 and b.type != "ok" for a, b in pairs)
 
+    latencies_s = [(b.time_ns - a.time_ns) / 1e9 for a, b in pairs]
+    assert names["plot"].collections[0].get_offsets()[:, 1].max() == pytest.approx(max(latencies_s))
+    assert len(names["plot"].patches) == len(names["run"].faults) > 0
+    assert names["run"].operations.latency.dtype == "timedelta64[ns]"
     slow = names["slow"].loc["read"]
     assert slow[0.5].value == pytest.approx(reads[len(reads) // 2], rel=0.02)
     assert names["outage"].value == max(b - a for a, b in pairwise(done))
