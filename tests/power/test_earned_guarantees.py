@@ -96,7 +96,7 @@ def test_a_valid_run_names_what_it_did_not_exercise(more, gaps, tmp_path, capsys
     assert sum("✓" in line for line in lines) == 3 - len(gaps)
     assert result.data.get("not_exercised", []) == gaps
     page = (result.folder / "report.html").read_text()
-    assert page.count(">not exercised<") == len(gaps)
+    assert page.count(">not exercised<") == len(gaps) + ("not exercised" in of_kills)
 
 
 def test_a_run_on_real_nodes_is_set_up_to_exercise_every_guarantee():

@@ -74,14 +74,12 @@ def begun_faults(history: Sequence[Operation], record: Sequence[StruckFault]) ->
     completions = [*operations[1::2], None]
     begun = [Begun(*pair, []) for pair in zip(operations[::2], completions, strict=False)]
     for fault in record:
-        candidates = [each for each in begun if each.invocation.time_ns <= fault.at_ns]
-        earlier = [each for each in candidates if each.invocation.time_ns < fault.at_ns]
-        if fault.point:
-            # The order for a crash point stays in force, and the newest is the likeliest.
-            candidates = earlier[::-1]
-        else:
-            # In a simulation, several operations may begin at the very moment of the fault.
-            candidates = earlier[-1:] + candidates[len(earlier) :]
+        so_far = [each for each in begun if each.invocation.time_ns <= fault.at_ns]
+        earlier = [each for each in so_far if each.invocation.time_ns < fault.at_ns]
+        # In a simulation, several operations may begin at the very moment of the fault.
+        under_way = earlier[-1:] + so_far[len(earlier) :]
+        # An order for a crash point stays in force, and the newest is the likeliest.
+        candidates = earlier[::-1] if fault.point else under_way
         fitting = [each for each in candidates if _may_have_made(each, fault)]
         without_one = [each for each in fitting if not _has(each, fault)]
         for owner in (without_one or fitting)[:1]:
