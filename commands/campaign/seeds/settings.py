@@ -16,6 +16,7 @@ from msgspec import inspect
 from cluster.worlds.tape import Stream
 from commands.campaign.run.options import CLUSTER_OPTIONS
 from workloads.catalogue import WorkloadEntry
+from workloads.reference.registry import AIMED_KILL
 
 Item = TypeVar("Item")
 
@@ -50,6 +51,8 @@ PERCENT_MAX: Final = 90
 """A run in which all operations are of one kind proves nothing."""
 _LEAST: Final = {"enqueue_percent": 30}
 NUMBER_MAX: Final = 1000
+_NO_EXTREMES: Final = frozenset({*CLUSTER_OPTIONS, AIMED_KILL})
+"""`_SETTINGS` has those of the cluster. The aimed kill is a fault, which profiles draw."""
 
 
 def pick(draw: Stream, *choices: Item) -> Item:
@@ -83,7 +86,7 @@ def draw_options(
         if draw.below(100) < percent:
             drawn |= zip(names, pick(draw, *values), strict=True)
     for name, kind in workload.options.items():
-        values = () if name in CLUSTER_OPTIONS else _extremes(name, inspect.type_info(kind))
+        values = () if name in _NO_EXTREMES else _extremes(name, inspect.type_info(kind))
         if values and not draw.below(EXTREME_EVERY):
             drawn[name] = pick(draw, *values)
     shares = [name for name in workload.options if name.endswith("_percent")]

@@ -2,7 +2,7 @@
 
 from checker_traces import TraceBuilder, invariants
 
-from cluster.trace import Installed, Reconfigured, Started, Transferred
+from cluster.trace import Fault, Installed, Reconfigured, Started, Transferred
 from harness.checkers.memberships import Members, members_at
 from harness.checkers.reference.durability.acknowledged import Durability
 from harness.checkers.reference.raft.invariants import RaftChecker
@@ -141,12 +141,14 @@ def test_a_loss_is_judged_by_the_members_of_its_time():
     assert "I22" not in forgotten(("n1", "n2", "n3"))
 
 
-def too_few_halted(voters, halted=("n1", "n2"), **others):
+def too_few_halted(voters, halted=("n1", "n2"), damaged=(), **others):
     """Whether the halts of `halted` are told to be too few."""
     builder = TraceBuilder(FIVE)
     configure(builder, "n1", 0, voters, **others)
     builder.register("n1", 5)
     index = builder.propose(builder.register_data("n1", 4))
+    for node in damaged:
+        builder.emit(Fault, node, action="disk-flip", target=node)
     for node in halted:
         builder.apply(node, index, decision="halt", error_class="LocalEpochRollback")
     found = RegistryModel().check(builder.run(expect_halt="rollback")).evidence
@@ -170,6 +172,11 @@ def test_half_of_an_even_number_may_never_learn_of_a_poison():
     assert too_few_halted(four, halted=("n1",))
     assert too_few_halted(four, halted=("n1", "n5"))
     assert too_few_halted(("n1", "n2", "n3"), halted=("n1",))
+
+
+def test_a_node_that_damage_keeps_down_makes_no_quorum_with_one_that_missed_the_poison():
+    assert not too_few_halted(("n1", "n2", "n3"), halted=("n1",), damaged=("n3",))
+    assert too_few_halted(FIVE, halted=("n1",), damaged=("n3",))
 
 
 def test_one_half_of_a_joint_configuration_without_a_quorum_is_enough():

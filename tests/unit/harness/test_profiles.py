@@ -23,9 +23,16 @@ from harness.scenario import PROFILE, Scenario, load_scenario
 from workloads.catalogue import ON_REFERENCE, WORKLOADS
 from workloads.exact import CLOSING, EXACT
 
-NO_SETTINGS = {"ready_timeout_s", EXACT, CLOSING, "operations", "disk", "stress_disks"}
-"""Options that list operations, two that only real nodes have, and the main job's own mix.
-"""
+NO_SETTINGS = {
+    "ready_timeout_s",
+    EXACT,
+    CLOSING,
+    "operations",
+    "disk",
+    "stress_disks",
+    "aimed_kill",
+}
+"""Options that list operations, two that only real nodes have, and the main job's own faults."""
 
 
 def drawn_runs(workload: str, seeds: int, **given: Any) -> list[Scenario]:

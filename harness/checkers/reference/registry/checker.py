@@ -11,7 +11,8 @@ not committed.
 
 Enough voters must halt that the others are no quorum. More cannot be required: a node that halted
 no longer sends messages, and its last ones may be lost. Half of an even number of voters can then
-neither learn that the entry is committed nor elect a leader that would tell them.
+neither learn that the entry is committed nor elect a leader that would tell them. A node that
+cannot start because a fault has damaged its files is part of no quorum.
 
 Whether a replay or a halt wrote nothing is asked of the node's disk. ``noops_on_trust`` counts the
 replays that no disk has seen, for which only the node's own report is checked.
@@ -462,7 +463,7 @@ class _RunCheck:
             if halted_group == group and halt_kind == kind
         ]
         members = members_at(self._run.trace, group, poison.index, self._run.nodes)
-        if members.has_without(halted):
+        if members.has_without({*halted, *self._lost_to_damage(group)}):
             voters = [node for node in halted if node in members.voters]
             what = (
                 f"entry {poison.index} ({kind}) was committed, "
@@ -471,6 +472,14 @@ class _RunCheck:
                 "and the others are a quorum"
             )
             self._violation(_INVARIANT_OF_KIND[kind], what, **fields)
+
+    def _lost_to_damage(self, group: int) -> set[str]:
+        """Return the nodes whose files a fault has damaged, and that are down at the end."""
+        return {
+            node
+            for (node, its_group), replica in self._replicas.items()
+            if its_group == group and replica.disk_damaged and node not in self._run.final_state
+        }
 
     # -- the end of the run ------------------------------------------------------------------------
 
