@@ -136,7 +136,9 @@ def arrange(
         all_faults = [time_limit(time_limit_ns, any_of(nemesis(faults), exact)), nemesis(closing)]
         # Each waits for the one before.
         rest = [nemesis(sleep(AFTER_FAULTS_NS)), nemesis(sleep(0))]
-        limited = beside([nemesis(opening), *map(until_failed, all_faults), *rest], load)
+        # Only the head of a list sees events, and an exact fault may be waiting for one.
+        first = [nemesis(opening)] if opening else []
+        limited = beside([*first, *map(until_failed, all_faults), *rest], load)
     until_healed = [limited, nemesis(healing)]
     return phases(
         *([until_healed] if workload.outlasts_healing else until_healed),

@@ -467,7 +467,8 @@ class TestArrange:
         assert begun[-1].time_ns - begun[-3].time_ns >= SECOND_NS
         assert begun[-4].time_ns < SECOND_NS
 
-    def test_exact_faults_strike_at_their_moments(self) -> None:
+    @pytest.mark.parametrize("outlasts", [False, True])
+    def test_exact_faults_strike_at_their_moments(self, outlasts: bool) -> None:
         """One at its time, one right after the third read of all clients together."""
         entries = [
             FaultEntry(f="break", targets=["n2"], when=At(time_s=0.5)),
@@ -478,6 +479,7 @@ class TestArrange:
             rate_hz=10,
             time_limit_ns=SECOND_NS,
             exact=exact_faults(entries),
+            outlasts=outlasts,
         )
         history = Rig(arranged, concurrency=2).run()
         reads = [one for one in history if one.f == "read" and one.type == "ok"]
