@@ -7,6 +7,7 @@ acknowledged operation, so that the durability checker can look for it.
 
 from typing import Any
 
+from cluster.reference.node.fatal_errors import EXIT_MISTAKE
 from harness.checkers.checker import Checker
 from harness.checkers.reference.durability.acknowledged import Durability, Logged
 from harness.checkers.reference.raft.liveness import Liveness
@@ -36,7 +37,7 @@ def shared_checkers(
         CrashFacts(),
         Stats(may_fail),
         WrongAnswers(),
-        UnexpectedExits(),
+        UnexpectedExits(defect_code=EXIT_MISTAKE),
     )
 
 

@@ -1,8 +1,8 @@
 """Errors that end a node with a known cause: disks, ports, locks, damaged files, wrong
 configuration, and a state of Raft that cannot be.
 
-Worlds report these as one line and an exit code. Any other exception of a node is a defect and must
-stay visible.
+Worlds report these as one line and an exit code. Any other exception of a node is a defect, which
+has an exit code of its own that no fault excuses.
 """
 
 from cluster.reference.encryption.errors import (
@@ -18,6 +18,8 @@ from cluster.reference.raft.errors import NotInLog, RaftInvariantBroken, RaftMis
 from cluster.reference.storage.snapshot_files import SnapshotUnusable
 from cluster.reference.storage.state_store import StoreFailed, StoreRefused
 from cluster.reference.storage.wal import LogDamaged, LogFailed
+
+EXIT_MISTAKE = 70
 
 REFUSALS: tuple[type[Exception], ...] = (
     EncryptionApplyError,

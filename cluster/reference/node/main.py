@@ -28,7 +28,7 @@ from functools import cache, partial
 from typing import Any
 
 from cluster.reference.machine.components import Components
-from cluster.reference.node.fatal_errors import REFUSALS
+from cluster.reference.node.fatal_errors import EXIT_MISTAKE, REFUSALS
 from cluster.reference.node.key_file import key_source
 from cluster.reference.node.node import Node
 from cluster.reference.node.process_config import ConfigRefused, ProcessConfig, read_process_config
@@ -42,7 +42,6 @@ from cluster.requests import CrashOrder
 
 EXIT_REFUSED = 1
 EXIT_CONFIG = 2
-EXIT_MISTAKE = 70
 
 _PR_SET_PDEATHSIG = 1
 _SIGNALLED = 128

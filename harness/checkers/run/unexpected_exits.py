@@ -30,10 +30,16 @@ _INJECTED = "(injected: "
 
 
 class UnexpectedExits:
-    """Reports exits with an error that no injected disk fault explains."""
+    """Reports exits with an error that no injected disk fault explains.
+
+    `defect_code` is the exit code by which the program tells of a defect, which nothing excuses.
+    """
 
     name = "errors"
     traits = Traits(promise="nodes", judges_part=True, scope="the run")
+
+    def __init__(self, defect_code: int | None = None) -> None:
+        self._defect_code = defect_code
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``errors_forced``, ``errors_unforced``."""
@@ -67,7 +73,8 @@ class UnexpectedExits:
                 injected = _INJECTED in event.message or (
                     corrupt.get(node, False) and _CORRUPT_ROW in event.message
                 )
-                if event.cause == "error" and (was_broken.get(node, False) or injected):
+                is_forced = was_broken.get(node, False) or injected
+                if event.cause == "error" and is_forced and event.exit_code != self._defect_code:
                     facts["errors_forced"] += 1
                 elif event.cause == "error" and (node, event.incarnation) not in excused:
                     facts["errors_unforced"] += 1

@@ -45,6 +45,13 @@ def test_a_broken_disk_excuses_the_process_that_used_it(fault):
     assert verdict.facts == {"errors_forced": 2, "errors_unforced": 0}
 
 
+def test_a_broken_disk_excuses_no_defect():
+    builder = TraceBuilder()
+    disk(builder, "n2", "disk-eio")
+    builder.stop("n2", "error", 70)
+    assert invariants(UnexpectedExits(defect_code=70).check(builder.run())) == ["L1"]
+
+
 def test_a_mended_disk_excuses_nothing():
     """An incarnation that begins on a mended disk has no excuse left."""
     builder = TraceBuilder()

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from cluster.reference.node import recovery
+from cluster.worlds.reference.simulator.network import Network
 from commands.cli import main
 from harness.records.explanation import EXPLANATION_FILE
 from harness.store import open_run
@@ -77,6 +78,28 @@ def test_a_failure_prints_its_last_steps_with_their_code(tmp_path, monkeypatch, 
     source = Path(recovery.__file__).read_text().splitlines()
     assert "_trace_start(" in source[int(found[1]) - 1]
     assert re.search(r"debug: .* replay \S+ --debug\n", printed)
+
+
+def test_an_exception_in_a_node_is_a_stored_failure(tmp_path, monkeypatch, capsys):
+    """It ends that node, as it would end a process."""
+
+    def failing(config, *arguments, applied):
+        assert config.incarnation == 1, "no second start"
+        return OPEN_MACHINE(config, *arguments, applied=applied)
+
+    monkeypatch.setattr(recovery, "open_machine", failing)
+
+    assert run_in(tmp_path) == 1
+    assert "n1 ended with exit code 70" in capsys.readouterr().out
+    assert main(["replay", str(tmp_path / "latest")]) == 0
+    assert "identical: " in capsys.readouterr().out
+
+
+def test_an_exception_in_the_simulator_is_no_failure_of_the_cluster(tmp_path, monkeypatch):
+    """That holds although a node has called it."""
+    monkeypatch.setattr(Network, "arrivals", lambda: None)
+
+    assert run_in(tmp_path) == 255
 
 
 def test_a_run_that_passes_has_no_places(tmp_path):

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from bdb import BdbQuit
 from collections.abc import Callable
+from traceback import walk_tb
 from typing import Any
 
-from cluster.reference.node.fatal_errors import REFUSALS
+from cluster.reference.node.fatal_errors import EXIT_MISTAKE, REFUSALS
 from cluster.reference.node.node import Node
 from cluster.reference.node.replica import NodeHalted
 from cluster.reference.probe import Crash
@@ -88,6 +89,13 @@ class Scheduler:
             self.end(place, cause="error", exit_code=1, message=message)
         except (BdbQuit, SystemExit):  # from Python 3.14 on, the debugger raises the latter
             raise DebuggerQuit("you have quit the debugger") from None
+        except Exception as defect:
+            function = _function_of_the_node(defect)
+            if not function:
+                raise
+            disk.kill()
+            message = f"{type(defect).__name__}: {defect}".rstrip(": ") + f", in {function}"
+            self.end(place, cause="error", exit_code=EXIT_MISTAKE, message=message)
         place.busy_until_ns = now_ns + disk.elapsed_ns
         disk.elapsed_ns = 0
         if place.node is not None:
@@ -158,3 +166,15 @@ class Scheduler:
 
 def _do_wake(local_ns: int, node: Node) -> None:
     node.wake(local_ns)
+
+
+def _function_of_the_node(error: Exception) -> str:
+    """Return the function of the node that raised `error`; ``""`` if the simulator did."""
+    function = ""
+    for frame, _ in walk_tb(error.__traceback__):
+        module = frame.f_globals.get("__name__", "")
+        if module.startswith("cluster.reference."):
+            function = frame.f_code.co_name
+        elif module.startswith(("cluster.worlds.", "harness.")):
+            function = ""
+    return function
