@@ -1,6 +1,6 @@
 """How many causes a night makes of one bug in the reference cluster, and of two.
 
-    python benchmarks/reference_causes.py [--first 100] [--count 20] [--beside COMMIT]
+    python benchmarks/reference_causes.py [--first 120] [--count 20] [--beside COMMIT]
 
 The faults are those of reference_mutants.py. From number `--first` on, each gets a night of one
 minute without shrinking, until `--count` of them were found. Those also get a night at `--beside`.
@@ -147,7 +147,7 @@ def print_counts(commit: str, nights: Sequence[Night]) -> None:
 def main() -> None:
     """Run the nights, and print their causes."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--first", type=int, default=100)
+    parser.add_argument("--first", type=int, default=120)
     parser.add_argument("--count", type=int, default=20)
     parser.add_argument("--beside", metavar="COMMIT")
     parser.add_argument("--out", type=Path, default=ROOT / "store" / "reference-causes")
