@@ -317,8 +317,12 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str 
     runs = [one for one, _ in passed]
     where = ", then ".join(place for _, place in passed)
     where += _accepted_phrase(runs)
-    whole = len(passed) == len(places)
-    lines = [f"VALID  {runs[0].workload}: {where}" if whole else f"passed only with {where}:"]
+    if len(passed) == len(places):
+        lines = [f"VALID  {runs[0].workload}: {where}"]
+    elif len(passed) == len(summaries):  # so no other part has printed a verdict
+        lines = [f"UNKNOWN  {runs[0].workload}: stopped early; passed only with {where}"]
+    else:
+        lines = [f"passed only with {where}:"]
     lines += [*guarantee_lines(runs), *_wrapped("  faults:    ", faults_phrase(runs))]
     lines += _wrapped("  cluster:   ", cluster_phrase(runs))
     lines += _accepted_in_short(runs)

@@ -86,7 +86,7 @@ def test_the_faults_of_a_named_nemesis_are_counted_once() -> None:
     [
         ([registry()], "VALID  registry: 100 simulated seeds, then 3 real processes"),
         ([registry(valid=False)], "INVALID  registry on "),
-        ([], "passed only with 100 simulated seeds:"),
+        ([], "UNKNOWN  registry: stopped early; passed only with 100 simulated seeds"),
     ],
 )
 def test_worlds_are_valid_only_together(
