@@ -16,7 +16,6 @@ from msgspec import inspect
 from cluster.worlds.tape import Stream
 from commands.campaign.run.options import CLUSTER_OPTIONS
 from workloads.catalogue import WorkloadEntry
-from workloads.reference.registry import AIMED_KILL
 
 Item = TypeVar("Item")
 
@@ -51,7 +50,7 @@ PERCENT_MAX: Final = 90
 """A run in which all operations are of one kind proves nothing."""
 _LEAST: Final = {"enqueue_percent": 30}
 NUMBER_MAX: Final = 1000
-_NO_EXTREMES: Final = frozenset({*CLUSTER_OPTIONS, AIMED_KILL})
+_NO_EXTREMES: Final = frozenset({*CLUSTER_OPTIONS, "aimed_kill"})
 """`_SETTINGS` has those of the cluster. The aimed kill is a fault, which profiles draw."""
 
 

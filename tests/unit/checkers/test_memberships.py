@@ -175,6 +175,7 @@ def test_half_of_an_even_number_may_never_learn_of_a_poison():
 
 
 def test_a_node_that_damage_keeps_down_makes_no_quorum_with_one_that_missed_the_poison():
+    """Of five voters, three others are still a quorum."""
     assert not too_few_halted(("n1", "n2", "n3"), halted=("n1",), damaged=("n3",))
     assert too_few_halted(FIVE, halted=("n1",), damaged=("n3",))
 

@@ -46,6 +46,7 @@ def test_a_broken_disk_excuses_the_process_that_used_it(fault):
 
 
 def test_a_broken_disk_excuses_no_defect():
+    """A correct node refuses a broken disk, and raises nothing unforeseen."""
     builder = TraceBuilder()
     disk(builder, "n2", "disk-eio")
     builder.stop("n2", "error", 70)
