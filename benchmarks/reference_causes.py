@@ -5,9 +5,10 @@
 The faults are those of reference_mutants.py. From number `--first` on, each gets a night of one
 minute without shrinking, until `--count` of them were found. Those also get a night at `--beside`.
 
-The found faults are then paired in their order, each with the next one in another module. A pair
-*shows both* if its night has a cause of each fault, and these are two. It is then run again with
-the causes of either fault accepted, and must still show one of the other.
+The found faults are then paired in their order, each with the next one that is in another module
+and has other causes. A fault with which no operation succeeds gets no partner, since nothing can
+show beside it. A pair *shows both* if its night has a cause of each fault, and these are two. It
+then gets 20 s with the causes of either fault accepted, and must still show one of the other.
 
 Two nights run at once. Each leaves its result and the text of its report's first card in the
 folder `--out`, so the same command goes on after an interrupt.
@@ -29,6 +30,10 @@ from typing import NamedTuple
 from other_commit import ROOT, checkout_of
 from reference_mutants import REFERENCE, Fault, drawn_faults
 
+from harness.checkers.signature import Cause
+from harness.history.operation import NEMESIS
+from harness.store import open_run
+
 AT_ONCE = 2
 PAIRS = 5
 PLAN = """
@@ -49,6 +54,15 @@ class Night(NamedTuple):
 
     exit_code: int
     causes: dict[str, list[str]]
+    consequences: list[str]
+    """The signatures that it lists inside the cards of its causes."""
+    serves: bool
+    """Whether an operation has succeeded in the run that it shows."""
+
+    def is_source_of(self, signature: str, other: "Night") -> bool:
+        """Return whether a cause of a pair comes from this night's fault, and not the `other`."""
+        only_here = {*self.consequences} - {*other.causes, *other.consequences}
+        return signature in self.causes or signature in only_here
 
 
 def night(commit: str, faults: Sequence[Fault], file: Path, accepted: Sequence[str] = ()) -> Night:
@@ -69,10 +83,15 @@ def night(commit: str, faults: Sequence[Fault], file: Path, accepted: Sequence[s
             memory = json.loads((checkout / "store/memory/night/causes.json").read_text())
             examples = [cause["example"] for cause in memory["causes"] if cause["state"] == "new"]
             causes = {example["signature"]: example["accept_lines"] for example in examples}
+            followers = [cause for example in examples for cause in example.get("consequences", ())]
+            consequences = [Cause(**cause).words for cause in followers]
+            serves = False
             for example in examples[:1]:
                 [report] = checkout.glob(f"store/nights/night/*/runs/{example['run']}/report.html")
                 file.with_suffix(".txt").write_text(first_card(report.read_text()))
-        file.write_text(json.dumps(Night(done.returncode, causes)))
+                history = open_run(report.parent).read_history().operations
+                serves = any(event.type == "ok" and event.process != NEMESIS for event in history)
+        file.write_text(json.dumps(Night(done.returncode, causes, consequences, serves)))
     return Night(*json.loads(file.read_text()))
 
 
@@ -111,12 +130,18 @@ def found_faults(first: int, count: int, out: Path) -> dict[int, Night]:
     return found
 
 
-def pairs_of(numbers: Sequence[int], faults: Sequence[Fault]) -> Iterator[tuple[int, int]]:
-    """Yield each number with the next unused one whose fault is in another module."""
-    left = [*numbers]
+def pairs_of(alone: dict[int, Night], faults: Sequence[Fault]) -> Iterator[tuple[int, int]]:
+    """Yield each fault with the next unused one that is in another module and has other causes."""
+    left = [number for number, result in alone.items() if result.serves]
     while left:
         first = left.pop(0)
-        if others := [other for other in left if faults[other].module != faults[first].module]:
+        others = [
+            other
+            for other in left
+            if faults[other].module != faults[first].module
+            and alone[other].causes.keys().isdisjoint(alone[first].causes)
+        ]
+        if others:
             left.remove(others[0])
             yield first, others[0]
 
@@ -125,16 +150,21 @@ def pair_words(pair: tuple[int, int], alone: dict[int, Night], out: Path) -> str
     """Return what the nights of two faults together have shown."""
     faults = [drawn_faults()[number] for number in pair]
     name = "-".join(map(str, pair))
-    together = night("HEAD", faults, out / f"pair-{name}.json").causes
-    first, second = (together.keys() & alone[number].causes.keys() for number in pair)
-    shows_both = bool(first and second) and len(first | second) > 1
-    words = [f"pair {name}", "shows both" if shows_both else "DOES NOT SHOW BOTH"]
+
+    def outcome(result: Night, number: int, other: int) -> str:
+        if any(alone[number].is_source_of(cause, alone[other]) for cause in result.causes):
+            return f"shows {number}"
+        if alone[number].causes.keys() & result.consequences:
+            return f"HAS {number} AS A CONSEQUENCE"
+        return f"NEVER MEETS {number}"
+
+    together = night("HEAD", faults, out / f"pair-{name}.json")
+    words = [f"pair {name}", outcome(together, *pair), outcome(together, *pair[::-1])]
     for accepted, other in (pair, pair[::-1]):
         lines = [line for entries in alone[accepted].causes.values() for line in entries]
         rest = night("HEAD", faults, out / f"pair-{name}-accepts-{accepted}.json", lines)
-        shows_other = bool(rest.causes.keys() & alone[other].causes.keys())
-        outcome = f"shows {other}" if shows_other else f"DOES NOT SHOW {other}"
-        words.append(f"accepting {accepted}: exit code {rest.exit_code}, {outcome}")
+        shown = outcome(rest, other, accepted)
+        words.append(f"accepting {accepted}: exit code {rest.exit_code}, {shown}")
     return " | ".join(words)
 
 
@@ -157,7 +187,7 @@ def main() -> None:
     found = found_faults(options.first, options.count, out)
     print_counts("HEAD", [*found.values()])
     with ThreadPoolExecutor(AT_ONCE) as pool:
-        pairs = [*pairs_of([*found], faults)][:PAIRS]
+        pairs = [*pairs_of(found, faults)][:PAIRS]
         print(*pool.map(lambda pair: pair_words(pair, found, out), pairs), sep="\n")
         if beside:
             files = [out / f"{beside}-{number}.json" for number in found]

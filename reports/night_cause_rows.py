@@ -85,6 +85,8 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     what: str
     status: str
     """Sentences that explain its state."""
+    consequences: tuple[Cause, ...] = ()
+    """The other signatures of the same bug."""
     first_seen: Moment
     last_seen: Moment
     fixed: Moment | None
@@ -180,6 +182,7 @@ def cause_lines(cause: CauseRow) -> list[str]:
     lines += [cause.status] if cause.status else []
     lines += [f"last good commit: {cause.good_commit[:7]}"] if cause.good_commit else []
     if cause.state != "fixed":
+        lines += [f"it leads to: {consequence.words}" for consequence in cause.consequences]
         lines += [f"{name}: {command}" for name, command in cause.commands.items()]
         lines += [f"report: {cause.report}"] if cause.report else []
     if cause.fails_night:
@@ -210,6 +213,7 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
         is_history=is_long_fixed or step is None,
         what=cause.example.what or cause.signature,
         status=" ".join(_status(cause, step, is_seen=is_seen)),
+        consequences=cause.example.consequences,
         first_seen=cause.first_seen,
         last_seen=cause.last_seen,
         fixed=cause.fixed,

@@ -127,7 +127,8 @@ def _link(path: Path, folder: Path) -> str:
 
 def _proved(view: NightView, *rows: NightRow) -> list[Guarantee]:
     entries = {row.name for row in rows if row.expect != "invalid"}
-    causes = [one.cause for one in view.causes if one.entry in entries and one.state != "fixed"]
+    unfixed = [cause for cause in view.causes if cause.entry in entries and cause.state != "fixed"]
+    causes = [signature for row in unfixed for signature in (row.cause, *row.consequences)]
     valid = [details(run).results for row in rows for run in row.runs if run.valid is True]
     return guarantees(valid, causes)
 

@@ -11,7 +11,7 @@ from cluster.crash_points import point_phrase
 from cluster.trace import Applied, Event, HitPoint, Started, Stopped
 from harness.checkers.checker import Verdict
 from harness.checkers.finding import STIMULUS, Finding
-from harness.checkers.invariant_names import CODES
+from harness.checkers.invariant_names import CODES, writer_name
 from harness.checkers.signature import cause_in
 from harness.history.shown import short_lines
 
@@ -126,6 +126,7 @@ def finding(
         if type(event) is Applied and event.epoch_entry >= 0:
             found["epoch_entry"] = event.epoch_entry
             found["epoch_row"] = event.epoch_row
+            found["row"] = f"{writer_name(event.full_node_id)} under key {event.dek_id}"
     found.update(fields)
     return found
 

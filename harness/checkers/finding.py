@@ -41,6 +41,8 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     """Whether it merely follows from another finding, see `harness.checkers.consequences`."""
     follows: str = ""
     """Of a consequence in the reference cluster: the stored signature of its cause."""
+    is_latent: bool = False
+    """Whether it has done no harm in its run, as a missing fsync without a power loss."""
     is_accepted: bool = False
     """Whether it does not fail the run, see `harness.checkers.acceptance`."""
     stays_down: bool = False
@@ -69,6 +71,8 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     index: int | None = None
     """The place of an entry in the Raft log."""
     time_ns: int | None = None
+    row: str = ""
+    """Of an applied registration: the row of the registry that it is about."""
     crash_point: str = ""
     """Where or how the node had last crashed."""
     operations: list[int | dict[str, Any]] = []

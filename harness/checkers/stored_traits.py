@@ -153,9 +153,8 @@ releases up to 912d6c69. A new checker needs no row.
 def stored_traits(name: str, result: Mapping[str, Any]) -> Traits:
     """Return the traits of the checker that has this `name` and `result` in ``results.json``."""
     if name == "registry" and "rollbacks_committed" not in result.get("facts", ()):
-        result = {
-            "user_defined": result.get("user_defined")
-        }  # its tick called each start a rollback
+        # The stored tick of this checker called each start a rollback.
+        result = {"user_defined": result.get("user_defined")}
     with suppress(KeyError, msgspec.ValidationError):
         return msgspec.convert(result["traits"], Traits)
     return DEFAULT_TRAITS if result.get("user_defined") else _BY_NAME.get(name, DEFAULT_TRAITS)

@@ -179,8 +179,13 @@ def after_night(
         known: dict[Cause, KnownCause] = {}
         for cause in map(tonight.updated, earlier):
             known.setdefault(cause.example.cause, cause)  # two rough ones may turn out to be one
+        explained = {
+            cause for observation in own for seen in observation.seen for cause in seen.consequences
+        }
         for observation in own:
             for seen in observation.seen:
+                if seen.cause in explained and not seen.is_accepted:
+                    continue
                 if not any(_is_listed_as(seen, cause) for cause in known.values()):
                     first = tonight.first_sighting(seen, observation)
                     known[seen.cause] = tonight.updated(first)
@@ -315,6 +320,7 @@ class _EntryNight:
                 is_rough=seen.is_rough,
                 rough=seen.rough,
                 accept_lines=_distinct(lines),
+                consequences=tuple(cause for seen, _ in sightings for cause in seen.consequences),
             ),
             last_seen=self._moment(last),
             last_run=stored[0][0].run if stored else cause.last_run,

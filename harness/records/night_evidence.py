@@ -106,6 +106,8 @@ class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
     """The lines that accept it in a file of accepted causes."""
     hits: int = 0
     """How many of the runs of `Observation.search` had it."""
+    consequences: tuple[Cause, ...] = ()
+    """The other signatures of the same bug, see `harness.records.cause_families`."""
     is_rough: bool = False
     """Whether its signature may lack its message, see `harness.records.old_nights`."""
     rough: Cause | None = None

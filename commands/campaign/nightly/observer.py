@@ -23,6 +23,7 @@ from harness.checkers.run.crash_facts import struck_kinds
 from harness.checkers.signature import Cause
 from harness.code_version import environment
 from harness.errors import HarnessError
+from harness.records.cause_families import Sign, consequences_by_cause
 from harness.records.fix_evidence import Lack, missing_evidence
 from harness.records.night_causes import FAILING, KnownCause
 from harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
@@ -55,10 +56,10 @@ def causes_in(record: RunRecord, known: Sequence[KnownCause] = ()) -> list[SeenC
     if record.state == TRIAL:
         return []
     hidden = [
-        SeenCause(cause=follower, accept_lines=cause.example.accept_lines)
-        for follower in record.followers
+        SeenCause(cause=sign.signature, accept_lines=cause.example.accept_lines)
+        for sign in record.signs
         for cause in known
-        if cause.state in FAILING and cause.example.has(follower)
+        if sign.follows and cause.state in FAILING and cause.example.has(sign.signature)
     ]
     causes = [
         SeenCause(
@@ -123,8 +124,15 @@ class Observer:
         self._seen = {(one.cause, one.is_accepted): one for one in earlier.seen}
         self._parts = dict(earlier.program.parts)
         self._contents = earlier.program.contents
-        plan = file.parents[2].parent.name
+        night = file.parents[2]
+        plan = night.parent.name
         self._known = read_memory(store, plan).of_entry(step.name)
+        self._open = [
+            cause.example.cause
+            for cause in self._known
+            if cause.state in FAILING and cause.first_seen.night != night.name
+        ]
+        self._signs: list[Sequence[Sign]] = []
         self._places = [memory_folder(store, plan) / "runs", store]
         known = [self._contents, *(cause.program.contents for cause in self._known)]
         self._gatherer = Gatherer(
@@ -160,6 +168,8 @@ class Observer:
         """Count a run of the entry itself."""
         causes = causes_in(record, self._known)
         self.add_doubt(record)
+        if record.signs:
+            self._signs.append(record.signs)
         if record.state == COUNTED:
             clean = is_clean(record) and bool(struck_kinds(record.facts))
             self._search = with_run(self._search, record.seed, is_hit=False, is_clean=clean)
@@ -213,12 +223,17 @@ class Observer:
 
     def write(self) -> None:
         """Store what was observed so far."""
+        consequences = consequences_by_cause(self._signs, self._open)
+        seen = [
+            replace(seen, hits=self._hits[key], consequences=(*consequences.get(seen.cause, ()),))
+            for key, seen in self._seen.items()
+        ]
         observation = Observation(
             entry=self._step.name,
             commit=self._step.commit,
             program=self.program,
             accept=tuple(self._scenario.accept),
-            seen=tuple(replace(one, hits=self._hits[key]) for key, one in self._seen.items()),
+            seen=tuple(seen),
             search=self._search if self._step.fresh and self._search.runs else None,
             reproduced=self.reproduced,
             without_evidence={**self._without_evidence},

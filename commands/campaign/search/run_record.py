@@ -20,9 +20,9 @@ from harness.checkers.old_causes import cause_from_stored
 from harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
 from harness.checkers.signature import Cause
 from harness.generator import SECOND_NS
+from harness.records.cause_families import Sign, signs_of
 from harness.records.cause_groups import signatures_in
 from harness.records.coverage import Cell
-from harness.records.failure_cause import followers_of
 from harness.run_result import RunResult
 
 State = Literal["", "trial", "replaced", "late", "not started", "error", "cut off", "unchecked"]
@@ -86,8 +86,8 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """Those that are not accepted, the main one first. `cause` and `further_causes` are their
     texts, which is all that earlier releases stored.
     """
-    followers: tuple[Cause, ...] = ()
-    """The signatures of the findings that follow from these, see `followers_of`."""
+    signs: tuple[Sign, ...] = ()
+    """In the reference cluster: where its causes and their consequences began."""
     user_checkers: tuple[str, ...] = ()
     """The names of the user's own checkers that have judged it."""
 
@@ -156,7 +156,7 @@ def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptRes
         cpu_s=0.0,
         how=attempt.how,
         causes=tuple(causes),
-        followers=tuple(followers_of(results)),
+        signs=signs_of(results),
         run=run,
         longer=attempt.is_second_try,
         state=state,

@@ -51,7 +51,9 @@ PERCENT_MAX: Final = 90
 _LEAST: Final = {"enqueue_percent": 30}
 NUMBER_MAX: Final = 1000
 _NO_EXTREMES: Final = frozenset({*CLUSTER_OPTIONS, "aimed_kill"})
-"""`_SETTINGS` has those of the cluster. The aimed kill is a fault, which profiles draw."""
+"""Options that get no extreme values. `_SETTINGS` draws the options of the cluster, and the aimed
+kill is a fault that only the main job asks for.
+"""
 
 
 def pick(draw: Stream, *choices: Item) -> Item:

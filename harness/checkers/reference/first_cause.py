@@ -7,7 +7,7 @@ from what; there is no table of checkers.
 * A finding *taints* its node from its event on, and a snapshot carries that to its receiver.
 * A signature whose first finding is at a tainted node follows from what has tainted that node.
 * A finding without an event showed at the end of the run, or to a client. It comes after all
-  others, and if it names no node, it follows from the first cause.
+  others, and follows from the first cause: a node may lag because another has failed.
 
 An accepted finding taints nothing: a bug behind it must still fail the run.
 """
@@ -81,7 +81,9 @@ def _mark_followers(
         if cause != sign.signature:
             sign.found.update(is_consequence=True, follows=cause.stored)
         since_ns = _harmful_from_ns(sign, trace)
-        if since_ns is not None:
+        if since_ns is None:
+            sign.found["is_latent"] = True
+        else:
             _spread(_Taint(since_ns, cause), sign.found.node, taints, trace)
 
 
@@ -111,12 +113,11 @@ def _same_event(sign: _Sign, accepted: Sequence[_Sign]) -> Cause | None:
 
 
 def _tainted_by(sign: _Sign, taints: Mapping[str, _Taint]) -> Cause | None:
-    """Return the cause that had tainted the node of `sign`, or any node if it has none."""
-    node = sign.found.node
+    """Return the cause that had tainted the node of `sign`, or any node if it has no event."""
     before = [
         taint
         for tainted, taint in taints.items()
-        if taint.since_ns <= sign.at_ns and (not node or tainted in ("", node))
+        if taint.since_ns <= sign.at_ns and (sign.at_ns == inf or tainted == sign.found.node)
     ]
     return min(before, key=lambda taint: taint.since_ns).cause if before else None
 

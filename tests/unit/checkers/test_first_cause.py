@@ -19,6 +19,7 @@ from harness.checkers.reference import meanings
 from harness.checkers.reference.first_cause import explain_findings
 from harness.checkers.signature import Cause
 from harness.checkers.traits import Traits
+from harness.records.cause_families import signs_of
 from harness.records.failure_cause import fails_for, signatures_of
 from harness.records.night_causes import Memory, after_night
 from harness.records.night_evidence import Observation, SeenCause
@@ -80,6 +81,24 @@ def test_a_finding_follows_only_from_what_has_reached_its_node_before(first, sec
     assert [signature.partition(":")[0] for signature in signatures_of(run)] == causes
     assert [seen.checker for seen in run.sightings] == causes
     assert run.valid is False
+
+
+def test_a_node_that_lags_at_the_end_follows_from_a_failure_at_another():
+    """Its leader may have been the node that failed."""
+    run = judged([Reports("a", step("n1", 1)), Reports("b", node="n2")])
+
+    assert signatures_of(run) == ["a: rule"]
+
+
+def test_a_run_tells_a_night_where_its_findings_began():
+    """A missing fsync without a power loss has done no harm."""
+    checkers = [Reports("a", CLAIM), Reports("b", step("n2", 5)), Reports("c", step("n2", 5))]
+
+    signs = {sign.signature.checker: sign for sign in signs_of(judged(checkers))}
+
+    assert [name for name, sign in signs.items() if sign.is_latent] == ["a"]
+    assert signs["b"].places == signs["c"].places == {"step 5 of n2"}
+    assert signs["b"].origin == signs["c"].origin != signs["a"].origin
 
 
 def test_a_lost_write_follows_from_the_later_step_that_lost_it():

@@ -1,0 +1,107 @@
+"""Join the causes that one bug of the reference cluster has in different seeds. Pure.
+
+In one run, the first thing that went wrong on a replica is the cause. But which checker speaks
+first depends on the seed: a row that was not written shows at the next registration, at the next
+restart or in the next snapshot. So a night compares its runs. It goes through the causes from the
+most frequent one down, and makes each a consequence of an earlier one if the runs tie the two:
+
+* both often begin at the same step, log entry or row; or
+* the rarer one has shared a replica's chain of findings with the other, and never shows without it.
+
+That two causes often show in one run is no tie, since two frequent bugs do that too.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from harness.checkers.finding import Finding
+from harness.checkers.signature import Cause, cause_in
+from harness.records.failure_cause import first_findings
+from harness.run_result import RunResult
+
+_CHANCE: Final = 0.1
+"""The share of their runs in which unrelated bugs begin at one place: logs and rows are few."""
+
+
+class Sign(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The first finding with one signature in a run."""
+
+    signature: Cause
+    follows: str = ""
+    """The stored signature of the cause that it follows from; empty if it is a cause."""
+    places: frozenset[str] = frozenset()
+    """The step, the log entry and the row at which it was made, as far as it has them."""
+    is_latent: bool = False
+    """See `Finding.is_latent`."""
+
+    @property
+    def origin(self) -> str:
+        """What is equal for a cause and all its consequences in one run."""
+        return self.follows or self.signature.stored
+
+
+def signs_of(results: Mapping[str, Any]) -> tuple[Sign, ...]:
+    """Return the causes and consequences of an invalid run of the reference cluster."""
+    run = RunResult.of(results)
+    if run.system or run.valid is not False:
+        return ()
+    return tuple(
+        Sign(cause_in(found).signature, found.follows, _places(found), found.is_latent)
+        for found in first_findings(run)
+    )
+
+
+def _places(found: Finding) -> frozenset[str]:
+    places = [
+        f"step {found.time_ns} of {found.node}" if found.event else "",
+        f"entry {found.index} of {found.group}" if found.index is not None else "",
+        f"row {found.row} of {found.group}" if found.row else "",
+    ]
+    return frozenset(filter(None, places))
+
+
+def consequences_by_cause(
+    runs: Sequence[Sequence[Sign]], known: Collection[Cause] = ()
+) -> dict[Cause, list[Cause]]:
+    """Return the causes that are left of `runs`, each with the signatures that follow from it.
+
+    The causes that are `known` from earlier nights stay, and take the others first.
+    """
+    by_signature = [{sign.signature: sign for sign in run} for run in runs]
+    counts = Counter(sign.signature for run in runs for sign in run if not sign.follows)
+    families: dict[Cause, list[Cause]] = {cause: [] for cause in known}
+    for cause in (cause for cause, _ in counts.most_common() if cause not in known):
+        own = [run for run in by_signature if cause in run]
+        for head, consequences in families.items():
+            if _is_tied(cause, [head, *consequences], own):
+                consequences.append(cause)
+                break
+        else:
+            families[cause] = []
+    followers = dict.fromkeys(
+        (sign.follows, sign.signature)
+        for run in runs
+        for sign in run
+        if sign.signature not in counts and sign.signature not in families
+    )
+    for head, consequences in families.items():
+        origins = {cause.stored for cause in (head, *consequences)}
+        consequences.extend(
+            dict.fromkeys(cause for origin, cause in followers if origin in origins)
+        )
+    return families
+
+
+def _is_tied(cause: Cause, family: Sequence[Cause], runs: Sequence[Mapping[Cause, Sign]]) -> bool:
+    """Return whether the `runs` that show `cause` tie it to the causes of `family`."""
+    together = at_one_place = in_one_chain = 0
+    for run in runs:
+        sign = run[cause]
+        relatives = [run[other] for other in family if other in run and not run[other].is_latent]
+        together += bool(relatives)
+        at_one_place += any(sign.places & relative.places for relative in relatives)
+        in_one_chain += any(sign.origin == relative.origin for relative in relatives)
+    return at_one_place > _CHANCE * together or (in_one_chain > 0 and together == len(runs))
