@@ -1,7 +1,7 @@
 """Compare seeds with another commit: ``.venv/bin/python benchmarks/fingerprints.py COMMIT``.
 
 A change that only moves code leaves the fingerprint of every seed as it is. The exit code is 1 if
-one differs.
+one differs. ``--rules`` adds a seed of each system under each earlier version of the rules.
 """
 
 import argparse
@@ -9,21 +9,27 @@ import json
 import subprocess
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from other_commit import ROOT, checkout_of
 
-RUNS = {
-    "reference cluster": ["registry"],
-    "Redis": ["set", "--system", "redis", "--world", "sim", "--time-limit", "3"],
+from cluster.rules import FIRST, NEWEST
+
+APPLICATION = ROOT / "examples/applications/beanstalkd/system.py"
+SIMULATED = ["--world", "sim", "--time-limit", "3"]
+REFERENCE = {"reference cluster": ["registry"]}
+SYSTEMS = {
+    "Redis": ["set", "--system", "redis", *SIMULATED],
+    "application": ["--system", str(APPLICATION), "--nemesis", "episodes", *SIMULATED],
 }
 SEEDS = 10
 
 
-def fingerprint(checkout: Path, arguments: list[str], seed: int) -> str:
+def fingerprint(checkout: Path, arguments: list[str]) -> str:
     """Simulate one seed with the source in `checkout`."""
     with tempfile.TemporaryDirectory() as store:
-        command = [sys.executable, "-m", "commands.cli", "run", *arguments, "--seed", str(seed)]
+        command = [sys.executable, "-m", "commands.cli", "run", *arguments]
         command += ["--store", store, "--json", "--quiet"]
         run = subprocess.run(command, cwd=checkout, stdout=subprocess.PIPE, check=False)
     return str(json.loads(run.stdout)["fingerprint"])
@@ -33,14 +39,23 @@ def main() -> int:
     """Print both fingerprints of each seed."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("commit")
+    parser.add_argument("--rules", action="store_true")
+    options = parser.parse_args()
+    runs = {
+        f"{name}, seed {seed}": [*arguments, "--seed", str(seed)]
+        for name, arguments in (REFERENCE | SYSTEMS).items()
+        for seed in range(SEEDS)
+    }
+    for version in range(FIRST, NEWEST) if options.rules else ():
+        for name, arguments in SYSTEMS.items():
+            runs[f"{name}, rules {version}"] = [*arguments, "-o", f"workload_rules={version}"]
     differing = 0
-    with checkout_of(parser.parse_args().commit) as other:
-        for name, arguments in RUNS.items():
-            for seed in range(SEEDS):
-                here, there = (fingerprint(checkout, arguments, seed) for checkout in (ROOT, other))
-                differing += here != there
-                print(f"{name}, seed {seed}: {here} {'=' if here == there else '!='} {there}")
-    print(f"{differing} of {len(RUNS) * SEEDS} fingerprints differ")
+    with checkout_of(options.commit) as other, ThreadPoolExecutor(2) as pool:
+        for name, arguments in runs.items():
+            here, there = pool.map(fingerprint, (ROOT, other), [arguments] * 2)
+            differing += here != there
+            print(f"{name}: {here} {'=' if here == there else '!='} {there}", flush=True)
+    print(f"{differing} of {len(runs)} fingerprints differ")
     return 1 if differing else 0
 
 

@@ -44,6 +44,7 @@ from pysyncobj.journal import FileJournal
 
 from cluster.systems.catalogue import registered_systems
 from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.simulation import first_difference, run_simulator, simulate_system
 from harness.checkers.checker import verdict_word
 from harness.errors import RunFailed
@@ -209,7 +210,7 @@ def speed(_seeds: int, only: str, _store: str) -> bool:
     """Run 15 and 60 simulated seconds."""
     for name, system, options in subjects(only):
         short, long = (
-            run_simulator(scenario(system, options, 0, load_s)) for load_s in (15.0, 60.0)
+            run_simulator(resolve(scenario(system, options, 0, load_s))) for load_s in (15.0, 60.0)
         )
         print(
             f"{name}: {long.simulated_ns / 1e9 / long.cpu_s:.1f} simulated seconds per CPU second, "

@@ -43,6 +43,7 @@ from typing import NamedTuple
 
 import black_box
 
+from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.simulation import run_simulator
 from harness.scenario import Scenario
 
@@ -247,7 +248,7 @@ def memory(_given: argparse.Namespace) -> None:
                     time_limit_s=1,
                     options={"program": program, "kind": kind, "times": times},
                 )
-                ending = run_simulator(scenario, folder=tempfile.mkdtemp(dir=folder))
+                ending = run_simulator(resolve(scenario), folder=tempfile.mkdtemp(dir=folder))
                 used = ending.obstacle or f"{ending.memory_bytes >> 20} MB"
                 print(f"{name}, {times:,} times: {used}", flush=True)
 

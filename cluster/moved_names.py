@@ -561,7 +561,9 @@ NAMES: Final = {
     "harness.campaign.systems.execution:scenario_from_file": (
         "commands.campaign.subjects.catalogue:scenario_from_file"
     ),
-    "harness.campaign.systems.plan:check_faults": "commands.campaign.systems.faults:check_faults",
+    "harness.campaign.systems.plan:check_faults": (
+        "commands.campaign.systems.fault_choice:check_faults"
+    ),
     "harness.campaign.widths:widened": "draw_configuration",
     "harness.campaign.workers:begin_worker": "commands.campaign.search.first_release:begin_worker",
     "harness.check.models:UNCOMPARED": "harness.check.first_release:UNCOMPARED",
@@ -670,8 +672,10 @@ NAMES: Final = {
     "harness.cli.nightly:ENDING_GRACE_S": "commands.campaign.nightly.processes:ENDING_GRACE_S",
     "harness.cli.nightly:SEARCH_GRACE_S": "commands.campaign.nightly.processes:SEARCH_GRACE_S",
     "harness.cli.run:MAIN_JOB": "commands.campaign.subjects.reference.subject:MAIN_WORKLOAD",
+    "harness.cli.run:SEEDS": "commands.campaign.search.choices:RUN_SEEDS",
     "harness.cli.scenarios:MAIN_JOB": "commands.campaign.reference.main_job:MAIN_JOB",
     "harness.cli.scenarios:USUAL": "commands.campaign.subjects.reference.subject:USUAL",
+    "harness.cli.search:USUAL_SEEDS": "commands.campaign.search.choices:USUAL_SEEDS",
     "harness.cli.shrink:USUAL_BUDGET_S": ("commands.campaign.repeating.reference:SHRINK_BUDGET_S"),
     "harness.cli.telling:tell": "print_summary",
     "harness.cli.telling:tell_carried": "print_reproduction",

@@ -23,7 +23,7 @@ def _code_version(results: Mapping[str, Any]) -> str:
 
 
 def _workload_rules(results: Mapping[str, Any]) -> int:
-    """A system whose results name no rules was checked by `harness.scenario.FIRST_RULES`."""
+    """A system whose results name no rules was checked by the first ones."""
     is_of_system = results.get("promise") or results.get("disk_rule")
     return results.get("workload_rules") or (1 if is_of_system else 0)
 

@@ -8,7 +8,7 @@ Each is a `Record`: its fields are attributes, and it is also the dict that ``re
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Final, NamedTuple, Self
+from typing import Any, NamedTuple, Self
 
 import msgspec
 
@@ -19,11 +19,6 @@ from harness.checkers.run.cut_off import BUDGET
 from harness.checkers.stored_traits import stored_traits
 from harness.old_results import RESULT_UPGRADES, SUMMARY_UPGRADES
 from harness.typed_record import Record
-
-DISTURBED: Final = "disturbed"
-"""The fact that counts the first tries which Reprise may have disturbed, and their folder."""
-UNCONFIRMED: Final = "disturbed_causes_unconfirmed"
-"""The fact that counts the causes which only such a try has shown."""
 
 
 class _Judged(Record):

@@ -22,6 +22,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
+from cluster.rules import Rules
 from harness.errors import UserMistake, allowed_names
 from harness.fault_names import (
     fault_name,
@@ -64,18 +65,7 @@ TRIAL = "trial"
 """The kind of run that has no faults, and lasts until the system has served for a second."""
 
 WORKLOAD_RULES = "workload_rules"
-FIRST_RULES = 1
-READ_BACK_RULES = 3
-OUTAGE_RULES = 4
-STACK_RULES = 4
-EPISODE_RULES = 5
-EVERYDAY_RULES = 6
-STORY_RULES = 7
-STRUCK_RULES = 8
-NEWEST_RULES = STRUCK_RULES
-"""The option for which loads, checkers and episodes the run of a system has, and its values. A
-stored run is repeated with those that it had.
-"""
+"""The option that names a version of `cluster.rules`. A stored run is repeated with its own."""
 
 ALL_NEMESES = "all"
 SURVIVABLE = "survivable"
@@ -227,10 +217,15 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         return self.drawn.kind or str(self.options.get(PROFILE, ""))
 
     @property
-    def rules(self) -> int:
-        """The `WORKLOAD_RULES` of a system's run, once its options were checked."""
-        rules: int = self.options.get(WORKLOAD_RULES, NEWEST_RULES)
-        return rules
+    def rules(self) -> Rules:
+        """The rules of its runs. A wrong value of the option is refused with the other options."""
+        version = self.options.get(WORKLOAD_RULES)
+        return Rules(version) if isinstance(version, int) else Rules()
+
+    def under(self, rules: Rules) -> "Scenario":
+        """Return this scenario with `rules`, unless it names a version itself."""
+        named = {WORKLOAD_RULES: rules.version} if rules.is_outdated else {}
+        return replace(self, options={**named, **self.options})
 
     @property
     def simulated(self) -> bool:

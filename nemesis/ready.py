@@ -12,6 +12,7 @@ from cluster.long_waits import named_wait
 from cluster.node_names import is_majority
 from cluster.systems.system import System
 from cluster.trace import Stopped
+from cluster.worlds.run_settings import settings_of
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.time_spent import ENDING, RECOVERIES
 from cluster.worlds.world import Programs, World
@@ -110,7 +111,7 @@ async def _exit_as_in_an_earlier_seed(
     """Return whether `nodes` exit again and again with a message that the search has waited for in
     vain, while nothing else is wrong.
     """
-    if not (known := signals_of(world).lasting_exits):
+    if not (known := settings_of(world).lasting_exits):
         return False
     ends = [one for one in world.trace() if isinstance(one, Stopped) and one.at_ns >= since_ns]
     for node in nodes:

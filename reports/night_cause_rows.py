@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from cluster.command_name import REPRISE, as_called
 from cluster.crash_points import point_phrase
 from harness.checkers.entries import without_covered
+from harness.checkers.finding import Finding
 from harness.checkers.finding_order import after_meaning, summary
 from harness.checkers.signature import Cause
 from harness.checkers.traits import PROMISES
@@ -33,7 +34,6 @@ from harness.manual import IN_CHECKOUT
 from harness.records.crash_causes import read_cause
 from harness.records.failure_cause import signatures_of
 from harness.records.night_causes import (
-    DOUBT,
     FAILING,
     MARKS_KEPT,
     STATES,
@@ -48,9 +48,8 @@ from harness.records.night_evidence import Sample, digest
 from harness.records.night_folder import NightFolder
 from harness.records.night_memory import read_memory
 from harness.records.night_plan import NightPlan, Step
-from harness.records.night_sightings import finding_with, shrunk_for
 from harness.records.project import read_project
-from harness.records.shrunk import TEST_FILE
+from harness.records.shrunk import TEST_FILE, shrunk_for
 from harness.store import RunFolder
 from reports.findings import Line
 from reports.key_steps import key_steps
@@ -97,7 +96,7 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     good_commit: str = ""
     """The last commit that its entry tested before it came, or came back."""
     is_in_doubt: bool = False
-    """Whether a run of its entry had a cause only in a try that Reprise may have disturbed."""
+    """Always false. Programs may still read this field of the JSON."""
     planted: str = ""
     accept_lines: tuple[str, ...] = ()
     accept_file: str = ""
@@ -221,7 +220,6 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
         reproducer=cause.reproducer,
         nights=dict(zip(nights, marks, strict=True)),
         good_commit=cause.good_commit if cause.state != "fixed" else "",
-        is_in_doubt=cause.problem == DOUBT,
         planted=next((planted_bug(one.bug, one.compat) for one in scenarios), ""),
         accept_lines=tuple(without_covered(lines)) if cause.example.world else lines,
         accept_file=Path(step.accept).name if step and step.accept else file,
@@ -293,8 +291,8 @@ def _with_reproducer(row: CauseRow, cause: KnownCause, store: Path, build: str) 
     for one in (run, last):
         if one.results.exists() and not one.report.exists():
             write_report(one)
-    shrunk = shrunk_for(run, row.signature)
-    what, story = _story((shrunk or run).path, row.signature, is_shrunk=shrunk is not None)
+    shrunk = shrunk_for(run, row.cause)
+    what, story = _story((shrunk or run).path, row.cause, is_shrunk=shrunk is not None)
     return replace(
         row,
         what=what or row.what,
@@ -339,10 +337,11 @@ def _commands(cause: KnownCause, run: RunFolder, build: str, *, is_shrunk: bool)
 
 
 @lru_cache(maxsize=1024)  # the pages are written again after every entry
-def _story(folder: Path, signature: str, *, is_shrunk: bool) -> tuple[str, Story]:
-    """Return the finding with `signature` in a sentence, and how the run came to it."""
+def _story(folder: Path, cause: Cause, *, is_shrunk: bool) -> tuple[str, Story]:
+    """Return the finding of `cause` in a sentence, and how the run came to it."""
     run = RunFolder(folder)
-    found = finding_with(signature, run.read_results())
+    findings = filter(cause.is_shown_by, map(Finding.of, run.read_results().evidence))
+    found = min(findings, key=lambda finding: finding.is_accepted, default=None)
     if found is None:
         return "", Story()
     key = key_steps(found, read_run(run))

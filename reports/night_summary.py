@@ -12,7 +12,6 @@ from typing import Any, Final
 import msgspec
 
 from harness.checkers.checker import verdict_word
-from harness.records.night_causes import DOUBT
 from harness.records.night_evidence import Commit
 from harness.records.night_plan import NightPlan, Step
 from harness.records.night_progress import Outcome, Progress, RunLine, grade
@@ -141,10 +140,6 @@ def _row(
     if failing and now in ("passed", "unknown", "skipped"):
         own = "it was skipped" if now == "skipped" else "its own runs"
         now, words = "failed", f"{counted(len(failing), 'cause')} still open; {own}: {words}"
-    # The runs of reproducers are not in the outcome, and a fixed cause may be back in one of them.
-    is_in_doubt = any(cause.entry == step.name and cause.is_in_doubt for cause in causes)
-    if is_in_doubt and now == "passed" and step.expect == "valid":
-        now, words = "unknown", DOUBT
     before = past[0].grades.get(step.name) if past else now
     is_new = now not in {"passed", "unfinished", "skipped", before}
     if failing and now == "failed":

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.node_names import OWN, by_service
-from harness.run_result import DISTURBED, RunResult
+from harness.run_result import RunResult
 from reports.wording import version_phrase
 
 _NODES_IN: Final = {
@@ -59,10 +59,4 @@ def limit_phrases(results: RunResult) -> list[str]:
         f"no request went to {store}: its client does not support this workload"
         for store in results.idle_stores
     ]
-    phrases = [*idle, *results.not_honoured]
-    phrases += filter(None, [slowdown_phrase(results)])
-    if count := results.facts.get(DISTURBED):
-        phrases.append(
-            f"runs repeated, since observing their opened files may have made them fail: {count}"
-        )
-    return phrases
+    return [*idle, *results.not_honoured, *filter(None, [slowdown_phrase(results)])]

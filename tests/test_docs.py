@@ -15,7 +15,7 @@ import pytest
 
 from commands.campaign.reference.world_abilities import CAPABILITIES, named_nemeses
 from commands.campaign.run.shared_plan import node_names
-from commands.campaign.systems.faults import check_faults
+from commands.campaign.systems.fault_choice import check_faults
 from commands.cli.error_handling import COMMANDS
 from harness.fault_names import (
     fault_name,

@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from cluster.rules import NEWEST_RULES, Rules
 from cluster.systems.system import System
 from harness.check.run_checker import LinearizableObject
 from harness.checkers.checker import Checker
@@ -51,7 +52,6 @@ from harness.history.operation import (
 )
 from harness.runner.test import Workload
 from harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
-from harness.scenario import EVERYDAY_RULES, NEWEST_RULES
 from workloads import bank, jobs, watch
 from workloads.acknowledged import Acknowledged
 from workloads.client_calls import (
@@ -128,8 +128,8 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     draw. `final` returns final operations that end within a time, in place of the workload's;
     otherwise those only read. `load` takes the place of the workload's load. With
     `writes_keys` the run ends with `workloads.stuck_keys`. One thread runs the `epilogue` after
-    the final operations. `first_rules` are the fields that differ under `FIRST_RULES` of
-    `harness.scenario`.
+    the final operations. `first_rules` are the fields that differ without
+    `Rules.has_strict_workloads`.
     """
 
     methods: tuple[str, ...]
@@ -342,7 +342,7 @@ def on_system(
     timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
     final = workload.final_generator if variant.final is None else variant.final(timeouts.final_ns)
     aside = tuple(one.name for one in workload.checkers if _needs_trace(one))
-    reads_back = clients is not None and clients.read_back
+    reads_back = clients is not None and clients.rules.reads_back
     own, stimuli = _own_checkers(workload, variant, promise, reads_back=reads_back)
     definition = definition_in(own)
     is_built_in = variant.checker is not None and definition is None
@@ -414,7 +414,7 @@ def _as_promise(
 ) -> Workload:
     """Return `workload` with the load, the ending and the checkers of a `reprise.Promise`."""
     kinds = kinds_of_promise(definition)
-    is_thorough = clients.rules >= EVERYDAY_RULES
+    is_thorough = clients.rules.has_thorough_promises
     is_users = any(kind.is_users for kind in kinds)
     base = value_base(clients.rules)
     load = Load(definition, clients.signals, learns_refusals=is_thorough and is_users, base=base)
@@ -490,7 +490,7 @@ def _with_ending(
     if workload.name != "lock":  # it has nothing to read, and its final acquire is a write
         checkers += [ReadBack(limit_ns), StuckKeys(must_write=True)]
     variant = replace(variant, carry=writes)
-    if clients.rules >= EVERYDAY_RULES:
+    if clients.rules.follows_each_operation:
         may_lag = read_limits.may_be_stale
         kinds = kinds_of_shipped(workload.name, workload.options, variant.methods, may_lag=may_lag)
         if deletes and workload.name == "register":
@@ -538,7 +538,7 @@ def _needs_trace(checker: Checker) -> bool:
 
 
 def node_checkers(
-    limits: RecoveryLimits, *, may_exit: bool, rules: int = NEWEST_RULES
+    limits: RecoveryLimits, *, may_exit: bool, rules: Rules = NEWEST_RULES
 ) -> list[Checker]:
     """Return the checkers of what the nodes of any system do."""
     return [
@@ -546,7 +546,7 @@ def node_checkers(
         *([] if may_exit else [WithCircumstances(UnexpectedExits())]),
         WithCircumstances(LoggedErrors()),
         Assertions(),
-        WithCircumstances(Rejoin(limits.rejoin_ns, doubts_repairs=rules >= EVERYDAY_RULES)),
+        WithCircumstances(Rejoin(limits.rejoin_ns, doubts_repairs=rules.accepts_narrowly)),
     ]
 
 
@@ -573,7 +573,7 @@ def _with_hooks(
         checkers.append(WithCircumstances(Revisions()))
     clients = replace(clients, readers=0 if reads is None else nodes)
     spares = methods if checkers else frozenset()
-    if clients.read_back:
+    if clients.rules.reads_back:
         spares = _spare_methods(workload.name, clients)
         # The ending has a thread at each node, also where the load has fewer.
         clients = replace(

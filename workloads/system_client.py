@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from cluster.requests import BAD_REPLY
+from cluster.rules import FIRST, NEWEST_RULES, Rules
 from cluster.trace import Fault, Stopped
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.world import Mailbox, World
@@ -21,7 +22,6 @@ from harness.generator import SECOND_NS
 from harness.history.operation import WRONG_ANSWER, Operation
 from harness.runner.client import WrongAnswer
 from harness.runner.timeouts import ClientTimeouts
-from harness.scenario import FIRST_RULES, NEWEST_RULES, READ_BACK_RULES
 from workloads.node_states import client_nodes, compare_nodes, given_up
 
 if TYPE_CHECKING:
@@ -72,16 +72,11 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     slower: int = 1
     settle_ns: int = 0
     is_joint: bool = False
-    rules: int = NEWEST_RULES
+    rules: Rules = NEWEST_RULES
     signals: RunSignals | None = None
 
-    @property
-    def read_back(self) -> bool:
-        """Whether their run has the ending of `workloads.ending`, and its rules for answers."""
-        return self.rules >= READ_BACK_RULES
 
-
-_PLAIN = Clients(rules=FIRST_RULES)
+_PLAIN = Clients(rules=Rules(FIRST))
 
 
 class Unsuccessful(Exception):
@@ -175,8 +170,8 @@ class NodeCaller:
 
     @property
     def reads_back(self) -> bool:
-        """See `Clients.read_back`."""
-        return self._clients.read_back
+        """See `Rules.reads_back`."""
+        return self._clients.rules.reads_back
 
     @property
     def all_nodes_read(self) -> bool:
@@ -271,7 +266,7 @@ class NodeCaller:
         reply = await connection.invoke(method, arguments, timeout_ns)
         took_ns = self._now_ns() - began_ns
         self._timeouts.record(self.node, took_ns, succeeded=reply.status == "ok")
-        if self._clients.read_back:
+        if self._clients.rules.reads_back:
             self._note_call(reads=reads, succeeded=reply.status == "ok")
         if reply.status == "ok":
             self.tried.succeeded(self.node)

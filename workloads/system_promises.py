@@ -64,7 +64,7 @@ MAY_BE_STALE: Final = ("durable", "at-least-once")
 
 
 def with_newest_rules(workload: str, promise: str, checker: Checker) -> Checker:
-    """Return the `checker` of a promise as it is from `harness.scenario.READ_BACK_RULES` on."""
+    """Return the `checker` of a promise as it is with `Rules.reads_back`."""
     match workload, promise:
         case "append", _:
             return WithRule(checker, lists_at_each_node)

@@ -34,7 +34,7 @@ class Backlog(Protocol):
 
 
 class RunSignals(msgspec.Struct):
-    """The world of a system has one; `harness.runner.signalled` has the generators."""
+    """What changes while a system runs. The generators of `harness.runner.signalled` follow it."""
 
     is_waiting: bool = False
     waits: int = 0
@@ -46,24 +46,9 @@ class RunSignals(msgspec.Struct):
     gap_ns: int = 0
     """The time between operations while a step hurries the clients; otherwise 0."""
     backlogs: list[Backlog] = []
-    standstill_ns: int = 0
-    """How long these may stand still before the run is stuck."""
     spent: TimeSpent = msgspec.field(default_factory=TimeSpent)
-    recovery_ns: int = 0
-    """How long clients may be refused after an episode has undone its faults; 0: for any time."""
-    has_jobs: bool = False
-    """Whether the workload ``jobs`` runs, whose effects must go on within that time too."""
     awaited_kinds: frozenset[str] = frozenset()
     """The operations of promises that an episode waits for. The load prefers them."""
-    has_earlier_replies: bool = False
-    """See `cluster.systems.system.Node`."""
-    is_drawn: bool = False
-    """Whether a search has drawn the faults, so that they need not all strike."""
-    lasting_exits: tuple[str, ...] = ()
-    messages_tried: dict[str, tuple[str, ...]] = {}
-    """See `harness.scenario.Drawn`."""
-    rules: int = 0
-    """See `harness.scenario.WORKLOAD_RULES`."""
 
 
 def signals_of(world: World) -> RunSignals:

@@ -29,7 +29,7 @@ from commands.campaign.run.timestamps import start_time_now
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.known_client import client_class
-from commands.campaign.systems.plan import NAME_RULE
+from commands.campaign.systems.options import NAME_RULE
 from commands.cli.crash_causes import cause_lines
 from commands.cli.exit_codes import exit_for
 from commands.cli.output import print_result

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.platforms import CONTROL_INSTEAD
@@ -13,8 +14,13 @@ from commands.cli.output import print_notice
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 
+if TYPE_CHECKING:
+    from commands.campaign.subjects.interface import Subject
 
-def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None:
+
+def prepare_worlds(
+    *scenarios: Scenario, reach: SshAccess | None = None, subject: Subject | None = None
+) -> None:
     """Make the worlds of `scenarios` ready; see `ensure_isolation` and
     `commands.campaign.subjects.single_run.prepare`.
     """
@@ -27,7 +33,7 @@ def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None
         if not scenario.simulated and is_python_file(scenario.system):
             watch_client(scenario.system)
     for scenario in scenarios:
-        prepare(scenario, print_notice, reach)
+        prepare(scenario, print_notice, reach, subject=subject)
 
 
 def seek_mounted_disks(scenarios: Sequence[Scenario]) -> None:

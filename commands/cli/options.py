@@ -27,7 +27,6 @@ from harness.fault_names import (
 )
 
 if TYPE_CHECKING:
-    from commands.campaign.subjects.interface import Subject
     from harness.scenario import Known, Scenario
 
 
@@ -60,13 +59,14 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     """Where `file` was read from."""
     accept: Path | None = None
     accept_all: bool = False
+    subject: Any = None
+    """The `Subject` that is tested. Copies of the request keep it, and so its loaded system."""
 
-    @property
-    def subject(self) -> Subject:
-        """Return what is tested."""
+    def __post_init__(self) -> None:
         from commands.campaign.subjects.catalogue import subject_of
 
-        return subject_of(self.scenario("", "", 0).system)
+        subject = self.subject or subject_of(self.scenario("", "", 0).system)
+        msgspec.structs.force_setattr(self, "subject", subject)
 
     def scenario(self, workload: str, world: str, seed: int) -> Scenario:
         """Return the scenario of one run. Options override the file, the file overrides the

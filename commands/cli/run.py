@@ -39,9 +39,6 @@ from harness.scenario import Scenario
 from harness.store import Store
 from reports.wording import counted
 
-SEEDS = 100
-MAIN_JOB_SEEDS = 40
-"""Without a workload: enough for every crash point and every kind of rollback, as a test shows."""
 QUICK_S = 1.0
 """A simulated run of the reference cluster shows progress only when it takes longer."""
 
@@ -105,7 +102,7 @@ def _first_workload(request: Request) -> str:
 
     world = request.worlds[0] if request.worlds else request.subject.default_world
     probe = Probe(prepare=prepare, store=Store(request.store), start_time=start_time_now())
-    first, *others = (one.workload for one in supported_scenarios(request, world, probe))
+    first, *others = (scenario.workload for scenario in supported_scenarios(request, world, probe))
     if others and not request.quiet:
         print_notice(
             f"running {first}; the client also supports {', '.join(others)}: "
@@ -129,7 +126,7 @@ def _run(request: Request) -> int:
             worlds += ("local",)
     scenarios = scenarios_from(request, workload=workload, worlds=worlds)
     seek_mounted_disks(scenarios)
-    prepare_worlds(*scenarios, reach=request.reach)
+    prepare_worlds(*scenarios, reach=request.reach, subject=request.subject)
     summaries = _in_each_world(scenarios, request)
     if request.accept and request.accept_all:
         print_notice(write_accepted(request.accept, summaries))
@@ -185,15 +182,16 @@ def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time
     """Run `scenario` and return its summary: one run, or many seeds in simulation if no seed was
     given.
     """
+    from commands.campaign.search.choices import MAIN_JOB_SEEDS, RUN_SEEDS, is_quick
     from commands.campaign.search.job import run_seeds
     from commands.campaign.subjects.single_run import run_seed
 
     what = f"{scenario.workload} on {request.subject.describe_nodes(scenario)}"
-    is_quick = scenario.simulated and request.subject.quick_seeds
-    if not is_quick or request.seed is not None:
-        with _showing_stages(what, QUICK_S if is_quick else 0.0, quiet=request.quiet):
-            return run_seed(scenario, store, start_time, request.reach)
-    seeds = SEEDS if request.workload else MAIN_JOB_SEEDS
+    quick = is_quick(request.subject, scenario)
+    if not quick or request.seed is not None:
+        with _showing_stages(what, QUICK_S if quick else 0.0, quiet=request.quiet):
+            return run_seed(scenario, store, start_time, request.reach, subject=request.subject)
+    seeds = RUN_SEEDS if request.workload else MAIN_JOB_SEEDS
     with progress(what, seeds, quiet=request.quiet, unit="seed") as bar:
         return run_seeds(
             scenario,

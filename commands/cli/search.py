@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import secrets
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -40,13 +39,8 @@ from harness.scenario import Scenario
 from harness.store import Store, open_run
 
 if TYPE_CHECKING:
-    from commands.campaign.search.planner import SearchMode
+    from commands.campaign.search.choices import SearchWishes
     from commands.campaign.systems.supported_workloads import Probe
-
-USUAL_SEEDS = 1000
-REAL_TIME_SEEDS = 20
-"""Each of these takes as long as its load."""
-FRESH_SEEDS = 1_000_000
 
 
 class _World(click.Choice[str]):
@@ -137,9 +131,7 @@ def command(
 
     Failures are grouped by cause, and the first run of each cause is kept.
     """
-    from commands.campaign.run.places import ignore
-    from commands.campaign.search.job import run_seeds
-    from commands.campaign.search.many_seeds import SearchState
+    from commands.campaign.search.choices import SearchWishes
     from commands.campaign.systems.supported_workloads import ProbeTooSlow
 
     began_s = time.monotonic()
@@ -157,33 +149,61 @@ def command(
         scenarios = _scenarios(request, probe, wide=wide, mixed=mixed)
     except ProbeTooSlow as late:
         return _conclude(late.summary, request)
-    scenario, workloads = _prepared(request, scenarios, scheduler)
-    mode = _mode(request, workloads, self_check_percent, steered=steered, wide=wide)
-    what = f"searching {', '.join(workloads) or scenario.workload}"
-    quick = scenario.simulated and request.subject.quick_seeds
-    scenario = scenario if quick else _with_first_seed(scenario, request, what)
-    if seeds is None and budget_s is None:
-        seeds = USUAL_SEEDS if quick else REAL_TIME_SEEDS
+    if scheduler in ("", "local"):  # other workers have worlds of their own
+        prepare_worlds(scenarios[0], subject=request.subject)
+    wishes = SearchWishes(
+        seeds=seeds,
+        first_seed=request.seed,
+        budget_s=budget_s,
+        chosen=frozenset([*request.changes, *(["concurrency"] if request.concurrency else [])]),
+        names_workload=request.workload is not None,
+        has_scenario_file=request.file is not None,
+        steered=steered,
+        wide=wide,
+        self_check=self_check_percent / 100,
+    )
+    jobs = jobs if _is_given("jobs") else 0
+    how = {"jobs": jobs, "stop_at_first": not keep_going, "scheduler": scheduler}
+    return _conclude(_search(request, scenarios, wishes, probe, began_s, **how), request)
+
+
+def _search(
+    request: Request,
+    scenarios: list[Scenario],
+    wishes: SearchWishes,
+    probe: Probe,
+    began_s: float,
+    **how: Any,
+) -> Summary:
+    """Search and show the progress. `how` are further arguments of `run_seeds`."""
+    from commands.campaign.run.places import ignore
+    from commands.campaign.search.choices import choose_search, is_quick
+    from commands.campaign.search.job import run_seeds
+    from commands.campaign.search.many_seeds import SearchState
+
+    scenario, seeds, mode = choose_search(request.subject, scenarios, wishes)
+    what = f"searching {', '.join(mode.workloads) or scenario.workload}"
+    if not (request.quiet or is_quick(request.subject, scenario)):
+        nodes = request.subject.describe_nodes(scenario)
+        print_notice(f"{what} on {nodes}, from --seed {scenario.seed} on")
     with (
         _accounting_for_a_failed_start(request),
         progress(what, seeds or 0, quiet=request.quiet, unit="seed") as bar,
-        ticking(bar, budget_s) as count,
+        ticking(bar, wishes.budget_s) as count,
     ):
-        summary = run_seeds(
+        return run_seeds(
             scenario,
             probe.store,
             probe.start_time,
             seeds=seeds,
-            budget_s=budget_s,
-            jobs=jobs if _is_given("jobs") else 0,
-            stop_at_first=not keep_going,
+            budget_s=wishes.budget_s,
             mode=mode,
             progress=lambda done, failed: count(done, f"{failed} not valid" if failed else ""),
             memory=SearchState((), time.monotonic() - began_s, ignore),
-            scheduler=scheduler,
             say=bar.say,
+            subject=request.subject,
+            **how,
         )
-    return _conclude(summary, request)
 
 
 def _probe(request: Request, budget_s: float | None, scheduler: str) -> Probe:
@@ -200,21 +220,6 @@ def _probe(request: Request, budget_s: float | None, scheduler: str) -> Probe:
 
 def _is_given(option: str) -> bool:
     return click.get_current_context().get_parameter_source(option) is not ParameterSource.DEFAULT
-
-
-def _mode(
-    request: Request, workloads: tuple[str, ...], check_percent: float, *, steered: bool, wide: bool
-) -> SearchMode:
-    from commands.campaign.search.planner import SearchMode
-
-    return SearchMode(
-        steered=steered,
-        wide=wide,
-        profiles=not wide and request.file is None,
-        chosen=frozenset([*request.changes, *(["concurrency"] if request.concurrency else [])]),
-        self_check=check_percent / 100,
-        workloads=workloads,
-    )
 
 
 def _conclude(summary: Summary, request: Request) -> int:
@@ -244,32 +249,6 @@ def _accounting_for_a_failed_start(request: Request) -> Iterator[None]:
     except DidNotStart as failure:
         _conclude(failure.summary, request)
         raise
-
-
-def _with_first_seed(scenario: Scenario, request: Request, what: str) -> Scenario:
-    """Return `scenario` with a fresh seed unless the user gave one, and print it."""
-    seed = secrets.randbelow(FRESH_SEEDS) if request.seed is None else request.seed
-    if not request.quiet:
-        print_notice(f"{what} on {request.subject.describe_nodes(scenario)}, from --seed {seed} on")
-    return msgspec.structs.replace(scenario, seed=seed)
-
-
-def _prepared(
-    request: Request, scenarios: list[Scenario], scheduler: str
-) -> tuple[Scenario, tuple[str, ...]]:
-    """Return the scenario to search, whose world is ready, and the workloads at which its seeds
-    take turns if the request names none.
-    """
-    from commands.campaign.search.joint_workloads import joined
-
-    if scheduler in ("", "local"):  # other workers have worlds of their own
-        prepare_worlds(scenarios[0])
-    if request.workload is not None:
-        return scenarios[0], ()
-    names = tuple(scenario.workload for scenario in scenarios)
-    apart = request.subject.searching.workloads_apart(scenarios[0])
-    # A joint run would have the given number of clients for each of its workloads.
-    return scenarios[0], joined(names, apart) if request.concurrency is None else names
 
 
 def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> list[Scenario]:
@@ -302,6 +281,7 @@ def _search_like(
     `altered` says whether an option was given that would change the run.
     """
     from commands.campaign.cross_world.replay import failure_for_world, search_reproduction
+    from commands.campaign.search.choices import USUAL_SEEDS
     from commands.cli.stored_run import conclude_reproduction
 
     if altered:

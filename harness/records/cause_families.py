@@ -13,54 +13,13 @@ That two causes often show in one run is no tie, since two frequent bugs do that
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
-import msgspec
-
-from harness.checkers.finding import Finding
-from harness.checkers.signature import Cause, cause_in
-from harness.records.failure_cause import first_findings
-from harness.run_result import RunResult
+from harness.checkers.signature import Cause
+from harness.records.signs import Sign
 
 _CHANCE: Final = 0.1
 """The share of their runs in which unrelated bugs begin at one place: logs and rows are few."""
-
-
-class Sign(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The first finding with one signature in a run."""
-
-    signature: Cause
-    follows: str = ""
-    """The stored signature of the cause that it follows from; empty if it is a cause."""
-    places: frozenset[str] = frozenset()
-    """The step, the log entry and the row at which it was made, as far as it has them."""
-    is_latent: bool = False
-    """See `Finding.is_latent`."""
-
-    @property
-    def origin(self) -> str:
-        """What is equal for a cause and all its consequences in one run."""
-        return self.follows or self.signature.stored
-
-
-def signs_of(results: Mapping[str, Any]) -> tuple[Sign, ...]:
-    """Return the causes and consequences of an invalid run of the reference cluster."""
-    run = RunResult.of(results)
-    if run.system or run.valid is not False:
-        return ()
-    return tuple(
-        Sign(cause_in(found).signature, found.follows, _places(found), found.is_latent)
-        for found in first_findings(run)
-    )
-
-
-def _places(found: Finding) -> frozenset[str]:
-    places = [
-        f"step {found.time_ns} of {found.node}" if found.event else "",
-        f"entry {found.index} of {found.group}" if found.index is not None else "",
-        f"row {found.row} of {found.group}" if found.row else "",
-    ]
-    return frozenset(filter(None, places))
 
 
 def consequences_by_cause(
@@ -70,6 +29,7 @@ def consequences_by_cause(
 
     The causes that are `known` from earlier nights stay, and take the others first.
     """
+    runs = [[sign for sign in run if not sign.is_accepted] for run in runs]
     by_signature = [{sign.signature: sign for sign in run} for run in runs]
     counts = Counter(sign.signature for run in runs for sign in run if not sign.follows)
     families: dict[Cause, list[Cause]] = {cause: [] for cause in known}

@@ -24,7 +24,6 @@ __all__ = [
     "causes_of",
     "fails_for",
     "findings_of",
-    "first_findings",
     "followers_of",
     "main_cause",
     "other_causes",
@@ -63,11 +62,6 @@ def findings_of(cause: Cause, results: Mapping[str, Any]) -> list[Finding]:
 def followers_of(results: Mapping[str, Any]) -> list[Cause]:
     """Return the signatures that would be causes of an invalid run, but for an earlier one."""
     return [cause_in(kind.first).signature for kind in _following(results)]
-
-
-def first_findings(results: Mapping[str, Any]) -> list[Finding]:
-    """Return the first finding of each cause, and of each signature that follows from one."""
-    return [kind.first for kind in (*_causing(results), *_following(results))]
 
 
 def fails_for(cause: Cause, results: Mapping[str, Any], history: Sequence[Operation]) -> bool:

@@ -20,12 +20,18 @@ from typing import Final, Literal
 import msgspec
 from msgspec.structs import replace
 
-from harness.checkers.entries import Entry, escaped, is_covered, parse_entry
-from harness.checkers.masked_signatures import reads_as
-from harness.checkers.signature import EXPLORE, Cause
+from harness.checkers.entries import is_covered
+from harness.checkers.signature import Cause
 from harness.records.confidence import clean_runs_needed
 from harness.records.night_contents import some_names
 from harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
+from harness.records.old_signatures import (
+    has_lines,
+    is_earlier_name,
+    is_unmasked_name,
+    rough_lines,
+    stands_for,
+)
 
 State = Literal["new", "back", "open", "accepted", "fixed"]
 STATES: Final[tuple[State, ...]] = ("new", "back", "open", "accepted", "fixed")
@@ -35,12 +41,9 @@ FAILING: Final = ("new", "back", "open")
 Mark = Literal["seen", "accepted", "not seen", "fixed"]
 MARKS_KEPT: Final = 30
 _HITS_OF_A_SHORTER_SEARCH: Final = 5
-"""With fewer, its rate does not replace that of longer ones: one lucky seed would make a rare cause
-look frequent, and a few clean runs would then fix it.
+"""A shorter search needs so many hits to replace the rate that longer ones have measured. One lucky
+seed would make a rare cause look frequent, and a few clean runs would then fix it.
 """
-DOUBT: Final = (
-    "a run has failed that Reprise may have disturbed; to be sure, set REPRISE_NO_WATCH=1"
-)
 
 
 class Moment(msgspec.Struct, frozen=True):
@@ -69,16 +72,16 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     good_commit: str = ""
     """A commit of an earlier night that did not show it."""
     program: Program
-    """The one in which it was last seen."""
+    """The program in which it was last seen."""
     bad_programs: tuple[str, ...] = ()
-    """The hashes of all in which it was seen."""
+    """The hashes of all programs in which it was seen."""
     has_changed: bool = False
-    """Whether the program that was tested last is none of these."""
+    """Whether the program that was tested last is none of `bad_programs`."""
     changes: str = ""
-    """If so, the parts in which it differs from `program`."""
+    """If the program `has_changed`: the parts in which it differs from `program`."""
     reproducer: Sample = Sample()
     search: Sample = Sample()
-    """Both have `hits` and `runs` of programs with the cause, and `clean` runs of changed ones."""
+    """Each sample has `hits` and `runs` of programs with the cause, and `clean` runs of others."""
     problem: str = ""
     """Why the reproducer gave no result in the last night."""
     marks: tuple[Mark, ...] = ()
@@ -91,59 +94,25 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
         """The signature in words."""
         return self.example.signature
 
-    def stands_for(self, seen: SeenCause) -> bool:
-        """Return whether `seen` has this signature. One without its message stands for any."""
-        if self.example.is_rough and self.example.has(replace(seen.cause, message="", place="")):
-            return True
-        return self.example.has(seen.cause) or self.is_renamed_to(seen)
-
-    def is_renamed_to(self, seen: SeenCause) -> bool:
-        """Return whether this signature is what an earlier release called `seen`."""
-        return self.example.has(seen.rough) or self.is_masked_in(seen)
-
-    def is_masked_in(self, seen: SeenCause) -> bool:
-        """Return whether `seen` differs only by stars in place of a value that this one quotes."""
-        texts = [one.words for one in (seen.cause, seen.rough) if one]
-        return self.signature not in texts and any(reads_as(self.signature, one) for one in texts)
-
-    def once_included(self, seen: SeenCause, program: Program) -> bool:
-        """Return whether `seen` was a part of this cause, until signatures told them apart."""
-        is_former = seen.rough is not None and seen.rough == self.former
-        is_bad = not {program.hash, program.hash_of_parts}.isdisjoint(self.bad_programs)
-        return self.is_renamed_to(seen) or (is_former and is_bad)
-
     def is_accepted_by(self, accept: Sequence[str] | None) -> bool:
         """Return whether these lines accept it. Without lines to compare, it keeps its state."""
         lines = self.example.accept_lines
         if accept is None or not lines:
             return self.state == "accepted"
         if not self.example.world:  # the lines of an exploration have another form
-            return {*lines} <= {*accept} or {*_rough_lines(self.example)} <= {*accept}
-        both = zip(lines, _rough_lines(self.example), strict=True)
+            return {*lines} <= {*accept} or {*rough_lines(self.example)} <= {*accept}
+        both = zip(lines, rough_lines(self.example), strict=True)
         return all(is_covered(line, accept) or is_covered(rough, accept) for line, rough in both)
 
     def is_shown_by(self, seen: SeenCause, accept: Sequence[str] | None) -> bool:
         """Return whether `seen` is this cause. An accepted loss after a power loss is not the open
         loss without one, although both have one signature.
         """
-        if not self.stands_for(seen):
+        if not stands_for(self.example, seen):
             return False
         if not seen.is_accepted or self.state == "fixed":
             return True
-        shown = {*seen.accept_lines, *_rough_lines(seen)}
-        lines = self.example.accept_lines
-        are_shown = all(any(reads_as(line, one) for one in shown) for line in lines)
-        return are_shown or self.is_accepted_by(accept)
-
-
-def _rough_lines(seen: SeenCause) -> Sequence[str]:
-    """Return the lines that accept `seen` by its rough signature."""
-    if not seen.rough:
-        return seen.accept_lines
-    if seen.rough.checker == EXPLORE:
-        return [seen.rough.words for _ in seen.accept_lines]
-    signature = escaped(seen.rough.words)
-    return [str(Entry(signature, parse_entry(line).faults)) for line in seen.accept_lines]
+        return has_lines(seen, self.example.accept_lines) or self.is_accepted_by(accept)
 
 
 class Memory(msgspec.Struct, frozen=True, kw_only=True):
@@ -171,9 +140,12 @@ def after_night(
     """Return the memory after one more night, whose entries `expects` these verdicts."""
     causes: list[KnownCause] = []
     commits = dict(memory.commits)
-    entries = [*(cause.entry for cause in memory.causes), *(one.entry for one in observations)]
+    entries = [
+        *(cause.entry for cause in memory.causes),
+        *(observation.entry for observation in observations),
+    ]
     for entry in dict.fromkeys(entries):
-        own = [one for one in observations if one.entry == entry]
+        own = [observation for observation in observations if observation.entry == entry]
         earlier = memory.of_entry(entry)
         tonight = _EntryNight(night, own, commits.get(entry, ()), earlier)
         known: dict[Cause, KnownCause] = {}
@@ -184,9 +156,8 @@ def after_night(
         }
         for observation in own:
             for seen in observation.seen:
-                if seen.cause in explained and not seen.is_accepted:
-                    continue
-                if not any(_is_listed_as(seen, cause) for cause in known.values()):
+                is_listed = any(cause.example.has(seen.cause) for cause in known.values())
+                if not is_listed and (seen.is_accepted or seen.cause not in explained):
                     first = tonight.first_sighting(seen, observation)
                     known[seen.cause] = tonight.updated(first)
         causes += known.values()
@@ -195,11 +166,6 @@ def after_night(
     return Memory(
         nights=(*memory.nights, night), causes=tuple(causes), expects={**expects}, commits=commits
     )
-
-
-def _is_listed_as(seen: SeenCause, cause: KnownCause) -> bool:
-    """A cause that still shows without a place hides none that has one."""
-    return cause.stands_for(seen) and not cause.is_renamed_to(seen)
 
 
 def needed_of_reproducer(cause: KnownCause) -> int:
@@ -213,7 +179,7 @@ def needed_of_reproducer(cause: KnownCause) -> int:
 
 
 def needed_of_search(cause: KnownCause) -> int | None:
-    """Return the same for the entry's own runs; None if these have never shown `cause`."""
+    """Return how many clean runs of its entry show that `cause` is fixed; None if none had it."""
     search = cause.search
     if not search.hits:
         return None
@@ -234,8 +200,8 @@ class _EntryNight:
         self._night = night
         self._observations = observations
         self._accept = observations[-1].accept if observations else None
-        today = {one.commit.id for one in observations}
-        self.good_commit = next((one for one in reversed(commits) if one not in today), "")
+        today = {observation.commit.id for observation in observations}
+        self.good_commit = next((commit for commit in reversed(commits) if commit not in today), "")
 
     def first_sighting(self, seen: SeenCause, observation: Observation) -> KnownCause:
         """Return a cause that has no history, unless it was a part of an earlier one."""
@@ -249,8 +215,11 @@ class _EntryNight:
             last_seen=self._moment(observation),
             program=observation.program,
         )
+        hashes = {observation.program.hash, observation.program.hash_of_parts}
         for whole in self._earlier:
-            if whole.once_included(seen, observation.program):
+            # In a program that had the whole cause, a further precise signature is no new bug.
+            was_part = seen.rough and seen.rough == whole.former and hashes & {*whole.bad_programs}
+            if was_part or is_earlier_name(whole.example, seen):
                 state: State = "fixed" if whole.state == "fixed" else "open"
                 return replace(cause, state=state, first_seen=whole.first_seen, fixed=whole.fixed)
         return cause
@@ -263,13 +232,11 @@ class _EntryNight:
             for seen in observation.seen
             if cause.is_shown_by(seen, self._accept) and not self._is_known_beside(cause, seen)
         ]
-        sightings = [one for one in sightings if cause.example.has(one[0].cause)] or sightings
-        sightings = [one for one in sightings if not one[0].is_accepted] or sightings
+        sightings = [pair for pair in sightings if cause.example.has(pair[0].cause)] or sightings
+        sightings = [pair for pair in sightings if not pair[0].is_accepted] or sightings
         # A rough signature becomes the first precise one. Any other is a cause of its own.
-        sightings = [one for one in sightings if one[0].cause == sightings[0][0].cause]
-        problems = [one.problems.get(cause.signature, "") for one in self._observations]
-        if any(one.doubts for one in self._observations):
-            problems = [DOUBT]
+        sightings = [pair for pair in sightings if pair[0].cause == sightings[0][0].cause]
+        problems = [part.problems.get(cause.signature, "") for part in self._observations]
         mark: Mark
         if sightings:
             cause = self._seen(cause, sightings)
@@ -281,16 +248,20 @@ class _EntryNight:
         return replace(cause, marks=marks, problem=next(filter(None, problems), ""))
 
     def _is_known_beside(self, cause: KnownCause, seen: SeenCause) -> bool:
-        """A signature with stars that has a history of its own is no new name of `cause`."""
-        is_known = any(one.example.has(seen.cause) for one in self._earlier)
-        return is_known and cause.is_masked_in(seen)
+        """Return whether `seen` is another known cause, although its stars would fit `cause`.
+
+        ``no user ***`` may have been ``no user bob1``. If both were known before tonight, they have
+        shown side by side, and each keeps its history.
+        """
+        is_known = any(other.example.has(seen.cause) for other in self._earlier)
+        return is_known and is_unmasked_name(cause.example, seen)
 
     def _seen(
         self, cause: KnownCause, sightings: Sequence[tuple[SeenCause, Observation]]
     ) -> KnownCause:
         state = self._state_when_seen(cause, sightings[0][0])
         lines = [line for seen, _ in sightings for line in seen.accept_lines]
-        is_renamed = cause.is_renamed_to(sightings[0][0])
+        is_renamed = is_earlier_name(cause.example, sightings[0][0])
         if is_renamed:
             cause = replace(cause, former=sightings[0][0].rough)
         if state in ("new", "back"):
@@ -349,16 +320,16 @@ class _EntryNight:
             return True
         if state == "new" or (cause.example.is_accepted and state != "accepted"):
             return True
-        tries = [one for one in self._observations if _runs_of_reproducer(cause, one)]
+        tries = [part for part in self._observations if _runs_of_reproducer(cause, part)]
         if not tries:
             return True
         first = tries[0]
-        has_missed = not any(map(cause.stands_for, first.seen))
+        has_missed = not any(stands_for(cause.example, seen) for seen in first.seen)
         is_outdated = first.program.differs_from(cause.program) or cause.signature in first.problems
         return has_missed and is_outdated
 
     def _not_seen(self, cause: KnownCause) -> KnownCause:
-        tested = [one for one in self._observations if one.program.parts]
+        tested = [part for part in self._observations if part.program.parts]
         for observation in tested:
             program = observation.program
             if not cause.program.parts:  # its run is gone, so changes count from now on
@@ -373,9 +344,6 @@ class _EntryNight:
             cause = _counted(cause, observation, hits=0)
         if cause.state == "fixed" and cause.has_changed:
             return cause
-        if any(one.doubts for one in self._observations):  # the evidence for a fix begins anew
-            reproducer, search = replace(cause.reproducer, clean=0), replace(cause.search, clean=0)
-            cause = replace(cause, reproducer=reproducer, search=search)
         if tested and cause.has_changed and _has_enough_clean_runs(cause):
             return replace(cause, state="fixed", fixed=self._moment(tested[-1]))
         if cause.is_accepted_by(self._accept):
@@ -407,7 +375,7 @@ def _counted(cause: KnownCause, observation: Observation, hits: int) -> KnownCau
         is_comparable = search.source in ("", own.source) and own.budget_s >= search.budget_s
         if hits or (search.hits and is_comparable):
             # An accepted cause with the same signature can hide this one in a run that passes.
-            hidden = sum(one.hits for one in observation.seen if cause.stands_for(one))
+            hidden = sum(seen.hits for seen in observation.seen if stands_for(cause.example, seen))
             hidden += observation.without_evidence.get(cause.signature, 0)
             own = replace(own, hits=hits, clean=max(0, own.clean - hidden))
             search = _added(search, own, has_changed=cause.has_changed)
@@ -434,7 +402,7 @@ def _added(total: Sample, more: Sample, *, has_changed: bool) -> Sample:
 
 
 def _with_clean_runs_as_misses(sample: Sample) -> Sample:
-    """The cause was still there, so these runs show that it is rarer than was thought."""
+    """Count the clean runs as misses: the cause is still there, and rarer than was thought."""
     return replace(sample, runs=sample.runs + sample.clean, clean=0)
 
 

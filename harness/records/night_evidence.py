@@ -76,7 +76,9 @@ class Program(msgspec.Struct, frozen=True):
         if self.contents and other.contents:
             names = self.contents.changes_from(other.contents)
         else:
-            names = [name for name, one in self.parts.items() if other.parts.get(name, one) != one]
+            names = [
+                name for name, part in self.parts.items() if other.parts.get(name, part) != part
+            ]
         if _without_folders(self.options) != _without_folders(other.options):
             names.append("the entry's options")
         return names
@@ -171,8 +173,6 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """Signature -> the clean runs of `search` that lacked its faults or its rule."""
     problems: dict[str, str] = {}
     """Signature -> why its reproducer gave no result."""
-    doubts: int = 0
-    """How many runs had a cause only in a try that Reprise may have disturbed."""
 
 
 def digest(value: object) -> str:
@@ -183,8 +183,8 @@ def digest(value: object) -> str:
 def _without_folders(value: object) -> object:
     """Shorten the paths in options, because a checkout in another folder is the same program."""
     if isinstance(value, dict):
-        return {name: _without_folders(one) for name, one in value.items()}
+        return {name: _without_folders(item) for name, item in value.items()}
     if isinstance(value, list):
-        return [_without_folders(one) for one in value]
+        return [_without_folders(item) for item in value]
     is_path = isinstance(value, str) and value.startswith(("/", "./", "../"))
     return PurePosixPath(str(value)).name if is_path else value

@@ -7,16 +7,10 @@ from pathlib import Path
 from posixpath import commonpath
 from typing import Any, Final
 
-from msgspec.structs import replace
-
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import after_meaning, summary
-from harness.checkers.signature import Cause, cause_in
-from harness.checkers.stored_traits import stored_traits
 from harness.records.crash_causes import Exploration
 from harness.records.night_evidence import SeenCause
 from harness.records.project import read_project
-from harness.records.shrunk import shrunk_run
+from harness.records.signs import Sign
 from harness.run_result import RunResult
 from harness.store import RunFolder
 
@@ -61,31 +55,11 @@ def parts_in_results(results: RunResult) -> dict[str, str]:
     return parts
 
 
-def finding_with(signature: str, results: RunResult) -> Finding | None:
-    """Return the first finding with `signature`; one that is not accepted, if there is one."""
-    findings = [Finding.of(one) for one in results.evidence]
-    findings = [one for one in findings if cause_in(one).signature.words == signature]
-    return min(findings, key=lambda one: one.is_accepted, default=None)
-
-
-def shrunk_for(run: RunFolder, signature: str) -> RunFolder | None:
-    """Return `run` as it was shrunk for the cause with `signature`, if it was."""
-    found = finding_with(signature, run.read_results())
-    if found is None or found.is_accepted:
-        return None
-    shrunk = shrunk_run(run, cause_in(found))
-    return shrunk if shrunk.report.exists() else None
-
-
-def seen_in(run: RunFolder, cause: Cause) -> SeenCause:
-    """Return `cause` as the stored `run` shows it."""
-    results = run.read_results()
-    found = finding_with(cause.words, results)
-    seen = SeenCause(cause=cause, run=name_in_store(run.path), world=results.world)
-    if found is None:
-        return seen
-    traits = stored_traits(found.checker, results.checkers.get(found.checker, {}))
-    return replace(seen, what=after_meaning(summary(found), found.meaning), promise=traits.promise)
+def seen_from(sign: Sign) -> SeenCause:
+    """Return the cause of `sign`, without its run and the lines that accept it."""
+    return SeenCause(
+        cause=sign.signature, what=sign.what, promise=sign.promise, is_accepted=sign.is_accepted
+    )
 
 
 def seen_in_exploration(found: Exploration) -> tuple[SeenCause, ...]:

@@ -27,15 +27,16 @@ from harness.records.night_sightings import (
     name_in_store,
     options_in,
     program_parts,
-    seen_in,
+    seen_from,
     seen_in_exploration,
 )
+from harness.records.signs import signs_of
 from harness.store import RunFolder
 from harness.toml_reader import parse_toml
 
 
 def observations_from_journal(night: NightFolder, entries: Mapping[str, Any]) -> list[Observation]:
-    """Return one for each invalid run of `night`. `entries` are the tables in its plan."""
+    """Return an observation for each invalid run of `night`. `entries` are its plan's tables."""
     outcomes = night.progress().outcomes
     return [
         _observation(night, entry, run)
@@ -75,17 +76,28 @@ def _observation(night: NightFolder, entry: Mapping[str, Any], line: RunLine) ->
 
 def _causes_of_search(night: NightFolder, shown: RunFolder) -> list[SeenCause]:
     results = shown.read_results()
-    seen = {one.signature.words: seen_in(shown, one.signature) for one in causes_of(results)}
+    seen = _causes_of_run(shown)
     # The groups as they were stored: one that has neither a run nor a verdict adds no cause.
     for group in results.search.get("causes", ()) if results.search else ():
         run = _stored(night, Path(group["run"]))
         if run.results.exists() and group["run"]:
-            for one in causes_of(run.read_results()):
-                seen.setdefault(one.signature.words, seen_in(run, one.signature))
+            for signature, cause in _causes_of_run(run).items():
+                seen.setdefault(signature, cause)
         elif group.get("valid") is False:
             signature = cause_from_stored(group["cause"]).words
             seen.setdefault(signature, SeenCause(signature=signature, world=results.world))
     return [*seen.values()]
+
+
+def _causes_of_run(run: RunFolder) -> dict[str, SeenCause]:
+    results = run.read_results()
+    seen = {sign.signature: seen_from(sign) for sign in reversed(signs_of(results))}
+    signatures = [cause.signature for cause in causes_of(results)]
+    place = {"run": name_in_store(run.path), "world": results.world}
+    return {
+        cause.words: replace(seen.get(cause, SeenCause(cause=cause)), **place)
+        for cause in signatures
+    }
 
 
 def _stored(night: NightFolder, run: Path) -> RunFolder:

@@ -44,6 +44,13 @@ def shrunk_run(run: RunFolder, cause: Cause | None = None) -> RunFolder:
     return RunFolder(run.path / SHRUNK)
 
 
+def shrunk_for(run: RunFolder, cause: Cause) -> RunFolder | None:
+    """Return `run` as it was shrunk for one of its own causes, once that has its report."""
+    is_own = any(own.signature.words == cause.words for own in causes_of(run.read_results()))
+    shrunk = shrunk_run(run, cause)
+    return shrunk if is_own and shrunk.report.exists() else None
+
+
 def smallest_run(run: RunFolder, cause: Cause) -> RunFolder:
     """Return `run` as it is shrunk for `cause`, or else `run` itself."""
     shrunk = shrunk_run(run, cause)

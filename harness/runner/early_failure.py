@@ -7,6 +7,7 @@ then judged by all checkers.
 from collections.abc import Callable
 from typing import Final
 
+from cluster.worlds.run_settings import rules_of
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.world import World
 from harness.checkers.acceptance import NOTHING_ACCEPTED, Acceptance
@@ -15,7 +16,6 @@ from harness.checkers.linearizable.compiled import only_if_quick
 from harness.generator import SECOND_NS
 from harness.history.journal import Journal
 from harness.runner.test import AFTER_FAULTS_NS, Test
-from harness.scenario import EVERYDAY_RULES
 from harness.verdict import fails_so_far, safety_checkers
 
 INTERVAL_NS: Final = SECOND_NS // 2
@@ -66,7 +66,7 @@ async def watch_for_failure(
 
 async def _pause(world: World, signals: RunSignals, pause_ns: int) -> None:
     """Sleep, but wake up when the run gets stuck: its ending need not wait for the same again."""
-    if signals.is_stuck or signals.rules < EVERYDAY_RULES:
+    if signals.is_stuck or not rules_of(world).cuts_waits_short:
         await world.sleep(pause_ns)
         return
     end_ns = world.now_ns() + pause_ns

@@ -137,7 +137,7 @@ def arrange(
         # Each waits for the one before.
         rest = [nemesis(sleep(AFTER_FAULTS_NS)), nemesis(sleep(0))]
         # Only the head of a list sees events, and an exact fault may be waiting for one.
-        first = [nemesis(opening)] if opening else []
+        first = [] if opening is None else [nemesis(opening)]
         limited = beside([*first, *map(until_failed, all_faults), *rest], load)
     until_healed = [limited, nemesis(healing)]
     return phases(

@@ -8,7 +8,7 @@ from typing import Final, Literal, cast
 
 from cluster.node_names import first_service, service_of
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.run_signals import signals_of
+from cluster.worlds.run_settings import rules_of
 from cluster.worlds.world import (
     ClockFaults,
     DiskFault,
@@ -19,7 +19,6 @@ from cluster.worlds.world import (
     RealtimeFaults,
     World,
 )
-from harness.scenario import EPISODE_RULES
 from nemesis.episodes.cuts import Cut, Cuts
 from nemesis.episodes.steps import EIO_ONCE, FULL
 from nemesis.members import members_in, members_of
@@ -64,7 +63,7 @@ class Faults:
         """The leaders of the present episode."""
         self.other_leaders: Counter[str] = Counter()
         """The leaders of the other shards, if the system names several."""
-        self._cuts = Cuts(stays_whole=signals_of(world).rules < EPISODE_RULES)
+        self._cuts = Cuts(stays_whole=not rules_of(world).restores_singly)
         self._slow_links = False
         self._drifting: list[str] = []
         self._latest: list[str] = []

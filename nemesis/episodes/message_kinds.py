@@ -124,7 +124,7 @@ def _purpose_of(group: Group, words: tuple[str, ...]) -> Purpose:
 
 
 def kinds_by_beginning(sample: Sequence[Message]) -> list[Kind]:
-    """Return the kinds of runs before `harness.scenario.EVERYDAY_RULES`: a message is known by the
+    """Return the kinds in `sample` without `Rules.reads_whole_messages`: a message is known by the
     longest beginning that it shares with another one.
     """
 

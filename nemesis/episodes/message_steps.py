@@ -8,7 +8,8 @@ from typing import Final, cast
 from cluster.node_names import by_service, service_of
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.message_points import Message, MessagePoint
-from cluster.worlds.run_signals import outage, signals_of
+from cluster.worlds.run_settings import rules_of
+from cluster.worlds.run_signals import outage
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import (
     MessageCrashes,
@@ -17,7 +18,6 @@ from cluster.worlds.world import (
 )
 from harness.checkers.run.message_crashes import AT_MESSAGES
 from harness.generator import SECOND_NS
-from harness.scenario import EVERYDAY_RULES
 from nemesis.episodes.course import Course
 from nemesis.episodes.faults import MS_NS, Faults
 from nemesis.episodes.message_kinds import (
@@ -61,23 +61,27 @@ class MessageSteps:
     async def watch_messages(self, nodes: list[str]) -> None:
         """Learn which messages the nodes send, if this machine can show them."""
         sample = await self._sample(nodes, SAMPLE_NS, SAMPLE_MIN)
-        self._messages.see(kinds_in(sample) if self._reads_all() else kinds_by_beginning(sample))
+        self._messages.see(
+            kinds_in(sample)
+            if rules_of(self._world).reads_whole_messages
+            else kinds_by_beginning(sample)
+        )
         self._has_messages = bool(sample)
-
-    def _reads_all(self) -> bool:
-        """Return whether the rules of this run know more of a message than its beginning."""
-        return signals_of(self._world).rules >= EVERYDAY_RULES
 
     async def _sample(self, nodes: list[str], time_ns: int, least: int) -> list[Message]:
         """Watch for `time_ns` at a time, until the sample is enough; see `is_enough`."""
         world = cast("MessageCrashes", self._world)
         sample: list[Message] = []
         end_ns = self._world.now_ns() + self._work_ns
-        may_prolong = self._reads_all()
+        may_prolong = rules_of(self._world).reads_whole_messages
         try:
             while self._world.now_ns() < end_ns:
                 seen = await world.sample_messages(nodes, time_ns)
-                sample += seen if self._reads_all() else [one._replace(request=()) for one in seen]
+                sample += (
+                    seen
+                    if rules_of(self._world).reads_whole_messages
+                    else [one._replace(request=()) for one in seen]
+                )
                 if len(sample) >= SAMPLE_MIN and not self._faults.elsewhere:
                     break  # only a service among others gets a crash for every kind
                 if may_prolong and all(one.is_answer for one in sample):

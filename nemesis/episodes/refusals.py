@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.worlds.run_settings import settings_of
 from cluster.worlds.run_signals import signals_of
 from cluster.worlds.world import World
 from harness.checkers.run.kinds import is_answer
@@ -154,7 +155,7 @@ class Refusals:
         try:
             await wait_until(world, lambda: awaited() == coming(), _RARE_KIND_NS)
             await wait_until(world, lambda: coming() <= self._calls_since.keys(), gap_ns)
-            await wait_until(world, lambda: not failing(), signals.standstill_ns)
+            await wait_until(world, lambda: not failing(), settings_of(world).standstill_ns)
             return failing()
         finally:
             signals.awaited_kinds = frozenset()

@@ -14,6 +14,7 @@ from cluster.node_names import service_of
 from cluster.requests import Request
 from cluster.worlds import time_spent
 from cluster.worlds.damage import DamageImpossible
+from cluster.worlds.run_settings import rules_of, settings_of
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import (
@@ -28,7 +29,6 @@ from harness.checkers.run.episode_facts import ENTRY, OVERDUE
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
-from harness.scenario import EVERYDAY_RULES
 from nemesis.episodes.course import Course
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
@@ -88,10 +88,10 @@ class EpisodeNemesis(ListedNemesis):
     async def setup(self, world: World) -> None:
         """See `Nemesis`."""
         await super().setup(world)
-        signals = signals_of(world)
-        if signals.recovery_ns:
-            by_operation = signals.rules >= EVERYDAY_RULES
-            self._refusals = Refusals(has_jobs=signals.has_jobs, by_operation=by_operation)
+        settings = settings_of(world)
+        if settings.recovery_ns:
+            by_operation = rules_of(world).follows_each_operation
+            self._refusals = Refusals(has_jobs=settings.has_jobs, by_operation=by_operation)
 
     def _see(self, event: Operation) -> None:
         self._clients.see(event)
@@ -143,7 +143,7 @@ class _Runner:
         self._maintaining = 0
         self._messages = MessageSteps(self._faults, self._course, self._work_ns)
         self._work = WorkSteps(world, clients, self._course)
-        self._signals = signals_of(world)
+        self._signals, self._settings = signals_of(world), settings_of(world)
         self._end_ns = 0
 
     async def run(self, value: dict[str, Any]) -> dict[str, Any]:
@@ -154,7 +154,7 @@ class _Runner:
             return {"nodes": []}
         self._course.begin(value["steps"])
         self._end_ns = value.get("end_ns", 0)
-        self._messages.skip(self._signals.messages_tried.get(value.get(ENTRY, ""), ()))
+        self._messages.skip(self._settings.messages_tried.get(value.get(ENTRY, ""), ()))
         done = self._course.done
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
@@ -171,7 +171,7 @@ class _Runner:
         if self._course.coming:
             self._note_cut()
         await self.undo()
-        if self._is_stuck() and (self._signals.is_drawn or done.get("is_overdue")):
+        if self._is_stuck() and (self._settings.is_drawn or done.get("is_overdue")):
             self._signals.is_stuck = True
         done["counts"]["files replaced"], self._crashes.replaced = self._crashes.replaced, 0
         return {**done, "counts": dict(+done["counts"]), "nodes": [*faults.hit]}
@@ -188,7 +188,7 @@ class _Runner:
         return 0 < self._end_ns < self._world.now_ns() or self._signals.has_failed
 
     def _note_cut(self) -> None:
-        if self._signals.rules >= EVERYDAY_RULES:
+        if rules_of(self._world).cuts_waits_short:
             self._course.done["is_cut_short"] = True
 
     async def _step(self, verb: str, *words: str) -> None:
@@ -500,7 +500,8 @@ class _Runner:
             await wait_until(world, lambda: is_served() or lasting(), gap_ns)
         if not lasting() or broken_at(world.trace()):  # a broken node may own the data
             return
-        limit_ns = signals.recovery_ns + cast("ReadyChecks", world).grace_ns(signals.recovery_ns)
+        recovery_ns = self._settings.recovery_ns
+        limit_ns = recovery_ns + cast("ReadyChecks", world).grace_ns(recovery_ns)
         await self._let_catch_up(lambda: not lasting(), calm_ns + limit_ns - world.now_ns())
         # A short timeout may end in a gap. An old failure proves nothing, so the next try decides.
         recent_ns = world.now_ns() - min(gap_ns, limit_ns // 4)
@@ -530,7 +531,7 @@ class _Runner:
     async def sleep(self, time_ms: str) -> None:
         """Wait. A long outage has a thin load, and ends when the run makes no more faults."""
         world, time_ns = self._world, int(time_ms) * MS_NS
-        if time_ns < LONG_OUTAGE_NS or self._signals.rules < EVERYDAY_RULES:
+        if time_ns < LONG_OUTAGE_NS or not rules_of(world).cuts_waits_short:
             await world.sleep(time_ns)
             return
         ends_early = wait_until(world, self._makes_no_more_faults, time_ns)

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from cluster.worlds.run_settings import settings_of
 from cluster.worlds.run_signals import signals_of
 from cluster.worlds.time_spent import BACKLOG
 from cluster.worlds.world import World
@@ -29,7 +30,7 @@ class WorkSteps:
 
     def __init__(self, world: World, clients: Clients, course: Course) -> None:
         self._world, self._clients, self._course = world, clients, course
-        self._signals = signals_of(world)
+        self._signals, self._settings = signals_of(world), settings_of(world)
 
     async def burst(self, count: str) -> None:
         """Let clients go as fast as they can, until so many operations have succeeded."""
@@ -52,7 +53,7 @@ class WorkSteps:
     async def earlier_work_is_done(self) -> bool:
         """Wait for the work that is acknowledged by now, as long as it makes progress."""
         world, signals = self._world, self._signals
-        end_ns = world.now_ns() + max(signals.recovery_ns, signals.standstill_ns)
+        end_ns = world.now_ns() + max(self._settings.recovery_ns, self._settings.standstill_ns)
         with self._waiting(), signals.spent.on(BACKLOG):
             await wait_until(world, self._is_done, WRITING_NS)
             self._only_read()
@@ -67,7 +68,7 @@ class WorkSteps:
         def has_changed() -> bool:
             return self._changes() > before or self._is_done()
 
-        return await wait_until(self._world, has_changed, self._signals.standstill_ns)
+        return await wait_until(self._world, has_changed, self._settings.standstill_ns)
 
     def _changes(self) -> int:
         return sum(one.changes for one in self._signals.backlogs)

@@ -22,8 +22,8 @@ from commands.campaign.reference.plan import make_plan
 from commands.campaign.reference.requirements import check_requirements
 from commands.campaign.reference.simulation import simulate_plan
 from commands.campaign.run.world_errors import UnsupportedByWorld
+from commands.campaign.search.choices import MAIN_JOB_SEEDS
 from commands.campaign.subjects.reference.subject import USUAL
-from commands.cli.run import MAIN_JOB_SEEDS
 from harness.scenario import Scenario
 from workloads.reference.registry import POISONS, ROLLBACKS
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.simulation import run_simulator
 from commands.cli import main
 from harness.scenario import Scenario
@@ -63,7 +64,7 @@ def test_a_simulation_does_not_keep_a_huge_log_in_memory(system, tmp_path):
     file = system(f"{flood(150)}; stat -c ' %b' ../node.log; {REDIS}", log_errors=[])
     scenario = Scenario(workload="register", system=file, nodes=1, nemesis=["none"])
 
-    ending = run_simulator(scenario, load=False, folder=str(tmp_path))
+    ending = run_simulator(resolve(scenario), load=False, folder=str(tmp_path))
 
     with (tmp_path / "nodes/n1/node.log").open("rb") as log:
         assert all(log.read(2**20) == b"x" * 2**20 for _ in range(150))

@@ -11,6 +11,7 @@ from beside_linux import TOOLS, printed
 from simulator_lab import python
 
 from commands.campaign.systems import preparation, simulation
+from commands.campaign.systems.resolved_run import resolve
 from commands.cli import main
 from harness.scenario import Scenario
 
@@ -44,7 +45,7 @@ def simulated(folder: Path, prepare: str, seed: int) -> tuple[str, list[str]]:
     size = {"nodes": 1, "time_limit_s": 0.2, "nemesis": ["none"]}
     scenario = Scenario(workload="register", system=str(folder / "own.toml"), seed=seed, **size)
     (run := folder / f"run-{len([*folder.iterdir()])}").mkdir()
-    ending = simulation.run_simulator(scenario, folder=str(run))
+    ending = simulation.run_simulator(resolve(scenario), folder=str(run))
     assert ending.result is not None, ending.obstacle
     return ending.fingerprint, (run / "nodes/n1/node.log").read_text().splitlines()[:8]
 
@@ -93,7 +94,7 @@ def test_nodes_that_are_prepared_side_by_side_are_also_prepared_once(tmp_path: P
     for seed in (1, 2):
         (run := tmp_path / str(seed)).mkdir()
         scenario = Scenario(workload="register", system=str(system), seed=seed, nodes=2)
-        simulation.run_simulator(scenario, load=False, folder=str(run))
+        simulation.run_simulator(resolve(scenario), load=False, folder=str(run))
         found.append([(run / "nodes" / name / "data/copy").read_text() for name in ("n1", "n2")])
 
     assert found[0] == found[1]

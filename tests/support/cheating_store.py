@@ -20,6 +20,7 @@ from cluster.requests import MISSING, Reply, ok, refused, unknown
 from cluster.systems.system import Fail, Missing, System
 from cluster.worlds.tape import Tape
 from commands.campaign.systems.plan import all_methods, plan_system
+from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Run
 from harness.checkers.run.availability import CATCH_UP
@@ -345,7 +346,7 @@ def run_store(
     tape, journal = Tape(seed), Journal()
     system = Described()
     system.nodes = len(store.nodes)
-    test = plan_system(scenario, tape, system, methods or all_methods(workload)).test
+    test = plan_system(resolve(scenario, system), tape, methods or all_methods(workload)).test
     test, world = replace(test, nemesis=OnlyWaits(test.nemesis)), StoreWorld(store, tape)
     world.kernel.run(interpreter.run(test, world, journal, tape.stream("generator")))
     assert not journal.first_error, journal.first_error

@@ -10,6 +10,7 @@ from contextlib import suppress
 from operator import attrgetter
 from typing import Any, Final
 
+from cluster.rules import NEWEST_RULES, Rules
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.evidence import concluded, finding, obstructed
 from harness.checkers.run.circumstances import WithCircumstances
@@ -19,7 +20,6 @@ from harness.generator import SECOND_NS
 from harness.history.paired import NEVER, Paired, paired, shown
 from harness.history.promised import call_words, is_call, is_read
 from harness.history.values import frozen
-from harness.scenario import EVERYDAY_RULES, NEWEST_RULES, STORY_RULES
 from workloads.promise.asserts import name_of_assert, skips_asserts
 from workloads.promise.calls import CallLog, Moment, call_of
 from workloads.promise.definition import Definition
@@ -40,7 +40,7 @@ class PromiseChecker:
     """Judges the rules and the model. Each has its tick, its fact and its signature."""
 
     def __init__(
-        self, definition: Definition, patience_ns: int = 0, *, rules: int = NEWEST_RULES
+        self, definition: Definition, patience_ns: int = 0, *, rules: Rules = NEWEST_RULES
     ) -> None:
         """`patience_ns` is that of the run's `Polling`, and `rules` are those of its scenario."""
         self.definition = definition
@@ -75,7 +75,7 @@ class PromiseChecker:
         if sys.flags.optimize:
             return obstructed(self.name, {}, _NO_ASSERTS)
         # To read the source while a simulation runs would change the replay of an older one.
-        names_asserts = self._rules >= EVERYDAY_RULES or not run.is_cut_off
+        names_asserts = self._rules.has_thorough_promises or not run.is_cut_off
         judge = _Judge(self.definition, run, names_asserts=names_asserts)
         for rule in self.definition.rules:
             if not rule.is_eventual:
@@ -171,7 +171,7 @@ class _Judge:
                         return
                     reported.add(statement)
 
-    def eventually(self, patience_ns: int, rules: int) -> None:
+    def eventually(self, patience_ns: int, rules: Rules) -> None:
         """Evaluate the eventual rules on the answers after the faults."""
         polling = Polling(self._definition, patience_ns)
         left: dict[Any, tuple[Paired, Unmet]] = {}
@@ -196,9 +196,9 @@ class _Judge:
             left |= {(each.rule, one.process, frozen(one.argument)): (one, each) for each in unmet}
         for one, each in left.values():
             self._conclude(one, each)
-        if rules >= STORY_RULES:
+        if rules.finds_vanished_work:
             broken_again += vanished_work(self._definition, self._log, answers, self._run.history)
-        if rules >= EVERYDAY_RULES and broken_again and all_can_serve(self._run):
+        if rules.has_thorough_promises and broken_again and all_can_serve(self._run):
             self._report_relapses(broken_again)
 
     def _report_relapses(self, broken_again: Iterable[tuple[Rule, Breach, Paired]]) -> None:

@@ -2,8 +2,7 @@
 
 Root marks the program's own mounts for fanotify, which the program cannot notice. Linux refuses
 that to other users. For them a seccomp filter holds each call that opens for reading until its path
-is noted. A signal can end such a call with EINTR before we have received it. Linux numbers the held
-calls, so a gap in the numbers shows that this may have happened.
+is noted. A signal can end such a call with EINTR, so no run that is judged may have the filter.
 
 `cluster.worlds.hosts.namespaces.first` loads this file without packages.
 """
@@ -12,6 +11,7 @@ from __future__ import annotations
 
 import _socket  # `socket` would slow each start of a node down
 import ctypes
+import errno
 import os
 import select
 import struct
@@ -19,9 +19,6 @@ import struct
 PATHS_MAX = 50_000
 INCOMPLETE = b"incomplete"
 """Stands among the paths if some were missed. A zero byte follows each."""
-INTERRUPTED = b"interrupted"
-"""Stands among them if a signal has interrupted a held call."""
-_MARK = b"/proc/reprise-mark"
 
 _FANOTIFY, _SECCOMP = b"f", b"s"
 _AT_FDCWD, _PATH_BYTES = -100, 4096
@@ -46,12 +43,19 @@ _CALL = struct.Struct("QI4xi12xQQ32x")
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-class OpenWatch:
-    """Watches the descendants of this process, with a child process that notes the paths.
+def is_unnoticed() -> bool:
+    """Return whether an `OpenWatch` of this user does without the filter."""
+    if (group := _new_group()) >= 0:
+        os.close(group)
+    return group >= 0
 
-    This process is filtered too, and makes a held call before and after the program. So no gap is
-    missed, even if the program is killed just after it.
-    """
+
+def _new_group() -> int:
+    return int(_libc.fanotify_init(_FAN_CLOEXEC | _FAN_NONBLOCK, os.O_RDONLY | os.O_NONBLOCK))
+
+
+class OpenWatch:
+    """Watches the descendants of this process, with a child process that notes the paths."""
 
     def __init__(self, file: str, data: str) -> None:
         """Paths are appended to `file`, except those in the folder `data`."""
@@ -64,14 +68,14 @@ class OpenWatch:
             self._notes.serve(other_end)
             os._exit(0)
         other_end.close()
-        self._group = _libc.fanotify_init(_FAN_CLOEXEC | _FAN_NONBLOCK, os.O_RDONLY | os.O_NONBLOCK)
+        self._group = _new_group()
         if self._group >= 0:
             return
-        if (listener := _filter_opens()) < 0:
+        # Root that has only run out of groups must not get the filter: its run is judged.
+        if ctypes.get_errno() in (errno.EPERM, errno.ENOSYS) and (listener := _filter_opens()) >= 0:
+            self._hand_over(_SECCOMP, listener)
+        else:
             self._notes.add(INCOMPLETE)
-            return
-        self._hand_over(_SECCOMP, listener)
-        _libc.open(_MARK, os.O_RDONLY)
 
     def add_mounts(self) -> None:
         """Call it in the process that has made the program's own mounts."""
@@ -82,7 +86,6 @@ class OpenWatch:
 
     def close(self) -> None:
         """Wait until all is noted. Call it when the program has ended, and open no more files."""
-        _libc.open(_MARK, os.O_RDONLY)
         self._channel.close()
         if os.waitpid(self._child, 0)[1] != 0:
             self._notes.add(INCOMPLETE)
@@ -102,7 +105,6 @@ class _Notes:
         self._ignored = (*_OF_THE_KERNEL, os.fsencode(data) + b"/")
         self._seen: set[bytes] = set()
         self._own_python = os.readlink(b"/proc/self/exe")
-        self._next_call: int | None = None
 
     def serve(self, channel: _socket.socket) -> None:
         """Get a source of paths from `channel`, and note them until its other end is closed."""
@@ -142,9 +144,6 @@ class _Notes:
         if _libc.ioctl(listener, ctypes.c_ulong(_RECEIVE), call) < 0:
             return  # its thread got a signal
         identity, thread, number, first, second = _CALL.unpack(call.raw)
-        if self._next_call not in (None, identity):
-            self.add(INTERRUPTED)
-        self._next_call = identity + 1
         is_openat = number == _MACHINES[os.uname().machine][2]
         folder, address = (ctypes.c_int(first).value, second) if is_openat else (_AT_FDCWD, first)
         try:
@@ -162,7 +161,7 @@ class _Notes:
         _libc.ioctl(listener, ctypes.c_ulong(_SEND), answer)
 
     def add(self, path: bytes) -> None:
-        """Note a path, `INCOMPLETE` or `INTERRUPTED`."""
+        """Note a path, or `INCOMPLETE`."""
         if len(self._seen) >= PATHS_MAX:
             path = INCOMPLETE
         if path not in self._seen and not path.startswith(self._ignored):

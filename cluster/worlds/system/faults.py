@@ -12,6 +12,7 @@ from typing import Any, cast
 
 import msgspec
 
+from cluster.rules import Rules
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.systems.dependency import Dependency
@@ -40,9 +41,9 @@ class HostFaults(NodeProcesses):
     """The part of `cluster.worlds.system.world.SystemWorld` that passes faults on to the hosts."""
 
     def __init__(
-        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path
+        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path, rules: Rules
     ) -> None:
-        super().__init__(system, nodes, hosts)
+        super().__init__(system, nodes, hosts, rules)
         self._leaderships: dict[str, Leadership] = {}
         """Of each service, once the nodes are made."""
         self._shared = SharedNetworks(containers_of(system))

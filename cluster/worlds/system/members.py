@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from cluster.rules import Rules
 from cluster.systems.system import System
 from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.real_time.event_loop import is_set_within
@@ -29,9 +30,9 @@ class Members(HostFaults):
     """The part of `cluster.worlds.system.world.SystemWorld` that changes the members."""
 
     def __init__(
-        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path
+        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path, rules: Rules
     ) -> None:
-        super().__init__(system, nodes, hosts, folder)
+        super().__init__(system, nodes, hosts, folder, rules)
         self._change: asyncio.Event | None = None
         """While a node leaves, is out or joins: set once it is wanted back."""
         self._changing = ""

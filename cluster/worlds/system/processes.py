@@ -17,6 +17,7 @@ import msgspec
 from cluster.masking.in_force import masked
 from cluster.masking.mask import Secrets
 from cluster.node_names import OWN
+from cluster.rules import Rules
 from cluster.systems.secrets_around import secrets_of_start
 from cluster.systems.services import services_of
 from cluster.systems.system import Node, Service, System
@@ -50,9 +51,11 @@ _AFTER_SETUP_NS = 1_000_000_000
 class NodeProcesses(WallTimeline):
     """The part of `cluster.worlds.system.world.SystemWorld` that owns processes and the trace."""
 
-    def __init__(self, system: System, nodes: Sequence[str], hosts: SystemHosts) -> None:
+    def __init__(
+        self, system: System, nodes: Sequence[str], hosts: SystemHosts, rules: Rules
+    ) -> None:
         super().__init__()
-        self.asks_for_backtraces = False
+        self.rules = rules
         self.nodes = tuple(nodes)
         self.system = system
         self._hosts = hosts
@@ -169,7 +172,7 @@ class NodeProcesses(WallTimeline):
             if not service.launcher(slot.node) and slot.container is None:
                 environment.setdefault("PYTHONUNBUFFERED", "1")
             is_stated = slot.container is not None or "RUST_BACKTRACE" in environment
-            if self.asks_for_backtraces and not is_stated:
+            if self.rules.asks_for_backtraces and not is_stated:
                 environment = _BACKTRACES | environment
             if service.assertions and VARIABLE not in environment:
                 environment[VARIABLE] = slot.expect_assertions()

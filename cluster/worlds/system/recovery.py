@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final, Protocol
 
+from cluster.rules import Rules
 from cluster.systems.dependency import Dependency
 from cluster.systems.last_words import blames_connection
 from cluster.systems.system import Service, System
@@ -30,7 +31,7 @@ NOTICE_NS: Final = 5_000_000_000
 may take to exit after one of its processes was killed.
 """
 NOTICE_IF_SERVING_NS: Final = 1_000_000_000
-"""The same for a program that has answered a client since."""
+"""Takes the place of `NOTICE_NS` for a program that has answered a client since the outage."""
 _REACTION_NS: Final = 1_000_000_000
 """A node that has lost a process may seem ready for so long, and only then restart the others."""
 _OUTPUT_BYTES: Final = 1 << 18
@@ -96,18 +97,18 @@ class Recovery(Members):
     """The part of `cluster.worlds.system.world.SystemWorld` that follows `exit_rules`."""
 
     def __init__(
-        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path
+        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path, rules: Rules
     ) -> None:
-        super().__init__(system, nodes, hosts, folder)
+        super().__init__(system, nodes, hosts, folder, rules)
         self.exit_rules: ExitRules | None = None
         self._repairs = {node: _Repairs() for node in nodes}
         self._repaired_ns = 0
         self._away: set[str] = set()
         """The needed nodes that have not been ready since a fault or an exit."""
         self._back_ns: dict[str, int] = {}
-        """CLOCK_MONOTONIC at which each of them last returned."""
+        """CLOCK_MONOTONIC at which each needed node last returned."""
         self._watched: set[str] = set()
-        """Those whose replies the network has watched since then."""
+        """The needed nodes whose replies the network has watched since they returned."""
 
     def _after_exit(self, slot: NodeSlot, ending: Stopped) -> None:
         repairs, rules = self._repairs[ending.node], self.exit_rules

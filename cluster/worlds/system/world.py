@@ -22,6 +22,7 @@ from cluster.masking.in_force import mask_error, masked
 from cluster.masking.mask import Secrets
 from cluster.node_names import OWN, by_service, first_service, service_of
 from cluster.requests import CrashOrder
+from cluster.rules import NEWEST_RULES, Rules
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.secrets_around import secrets_of_system
 from cluster.systems.services import client_nodes, methods_of_stores, services_of, stores_of
@@ -32,6 +33,7 @@ from cluster.worlds.errors import WorldFailed, how_to_wait_longer, unknown_exit
 from cluster.worlds.linux.machine_speed import load_per_core, processor_slowness
 from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.real_time.event_loop import ending_nodes
+from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.system import readiness
 from cluster.worlds.system.abilities import abilities
@@ -54,7 +56,7 @@ from cluster.worlds.system.node import NodeSlot, matches
 from cluster.worlds.system.port_history import PortHistory
 from cluster.worlds.system.preparation import make_slots, prepare
 from cluster.worlds.system.programs import program_versions, service_versions
-from cluster.worlds.system.recovery import Recovery
+from cluster.worlds.system.recovery import ExitRules, Recovery
 
 
 class SystemWorld(Recovery):
@@ -69,13 +71,14 @@ class SystemWorld(Recovery):
         folder: Path,
         name: str = "local",
         first_versions: Sequence[str] = (),
+        rules: Rules = NEWEST_RULES,
     ) -> None:
         """`folder` is the run's; `hosts` are the places of the nodes, not opened yet.
 
         `name` is that of the world: local, docker or ssh. `first_versions` are the versions with
         which the nodes start; by default the oldest.
         """
-        super().__init__(system, nodes, hosts, folder)
+        super().__init__(system, nodes, hosts, folder, rules)
         self.name = name
         self.versions = tuple(system.versions)
         own = len(first_service(nodes))
@@ -92,14 +95,11 @@ class SystemWorld(Recovery):
         self._writes_go = asyncio.Event()
         self._writes_go.set()
         self.signals = RunSignals()
-        self.has_silent_power_losses = False
-        """Whether peers get no end of their connections; set it before `up`."""
-        self.awaits_unmasked_lines = False
-        """Whether `find_log_line` also sees what stars hide."""
+        self.settings = RunSettings()
         self.program = ""
         """What the program says about its version."""
         self.service_programs: dict[str, str] = {}
-        """The same for each further service."""
+        """What the program of each further service says about its version."""
         self.awaited: Mapping[str, str] = {}
         self.awaited_since_ns = 0
         """See `nemesis.ready.AwaitedNodes`."""
@@ -147,7 +147,7 @@ class SystemWorld(Recovery):
             programs = await asyncio.to_thread(ask)
             self.service_programs = {name: masked(text) for name, text in programs.items()}
         self._make_nodes()
-        if self.has_silent_power_losses:
+        if self.rules.has_silent_power_losses:
             self._silence_power_losses()
         keep_errors(self.system, self._folder / "clients.log")
         keep_assertions(self.system, self._file_for_client)
@@ -185,8 +185,9 @@ class SystemWorld(Recovery):
     async def _prepare(self, slots: Sequence[NodeSlot]) -> None:
         await asyncio.gather(*(prepare(slot, self._thread) for slot in slots))
 
-    def begin(self) -> None:
+    def begin(self, settings: RunSettings, exit_rules: ExitRules) -> None:
         """Let the run begin now: preparing a system takes seconds, and faults have times."""
+        self.settings, self.exit_rules = settings, exit_rules
         self.start_ns = time.monotonic_ns()
         self._has_load = True
         for event in self._trace:
@@ -306,7 +307,7 @@ class SystemWorld(Recovery):
         """See `World`. Calls the methods of the system's client."""
         slot = self._slots[node]
         slot.node._life = slot.life  # noqa: SLF001 - these two are not for users
-        slot.node._has_earlier_replies = self.signals.has_earlier_replies  # noqa: SLF001
+        slot.node._has_earlier_replies = not self.rules.reads_whole_replies  # noqa: SLF001
         return SystemConnection(
             self.system, slot.node, slot.serve, self._writes_go, self.fail, service=slot.service
         )
@@ -326,7 +327,9 @@ class SystemWorld(Recovery):
 
     def find_log_line(self, node: str, since: int, pattern: str) -> tuple[str, int]:
         """See `Programs`."""
-        return self._slots[node].find_log_line(since, pattern, unmasked=self.awaits_unmasked_lines)
+        return self._slots[node].find_log_line(
+            since, pattern, unmasked=self.rules.masks_all_secrets
+        )
 
     def log_lines(self, node: str, since: int) -> tuple[list[str], int]:
         """See `Programs`."""

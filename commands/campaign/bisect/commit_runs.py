@@ -78,7 +78,7 @@ def run_commit(request_file: str) -> None:
     file = Path(request_file)
     request = msgspec.json.decode(file.read_bytes(), type=Request)
     end_when_asked()
-    os.environ[SWITCH] = "1"  # nobody asks which files these runs open, so nothing may disturb them
+    os.environ[SWITCH] = "1"  # nobody asks which files these runs open
     runs = Runs()
     try:
         failed = results_of_reproducer(open_run(Path(request.run)), request.cause)

@@ -29,7 +29,6 @@ from harness.run_result import RunResult
 _MINOR_VERSION: Final = re.compile(r"(?<=\.so\.)(\d+)[.\d]*$")
 _STRAY: Final = re.compile(r"^[.#]|(~|\.bak|\.orig|\.rej)$")
 """Hidden files, and what editors and merges leave behind. They count only if a node opens them."""
-_PLAN: Final = re.compile(rb"^\[\[entries\]\]", re.MULTILINE)
 
 
 def tracked_hash(folder: Path, ignored: Sequence[Path]) -> str:
@@ -37,15 +36,9 @@ def tracked_hash(folder: Path, ignored: Sequence[Path]) -> str:
     hashes = [
         (os.fsencode(name), hash_of(file))
         for name, file in tracked_files(folder).items()
-        if not any(map(file.is_relative_to, ignored)) and not _is_plan(file)
+        if not any(map(file.is_relative_to, ignored))
     ]
     return digest(hashes) if hashes else ""
-
-
-def _is_plan(file: Path) -> bool:
-    """A longer budget is no change of the program, and the options are compared by themselves."""
-    text = script_of(file) if file.suffix == ".toml" else b""
-    return b"budget" in text and bool(_PLAN.search(text))
 
 
 class PlanBuild(NamedTuple):

@@ -25,9 +25,9 @@ from commands.campaign.run.places import Say, ignore
 from commands.campaign.run.process_note import inherited_note, writing_note
 from commands.campaign.run.timestamps import start_time_now
 from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.choices import turns
 from commands.campaign.search.dask_pool import LOCAL
 from commands.campaign.search.job import run_seeds
-from commands.campaign.search.joint_workloads import joined
 from commands.campaign.search.many_seeds import SearchState
 from commands.campaign.search.planner import SearchMode
 from commands.campaign.search.run_record import RunRecord, result_of
@@ -199,7 +199,4 @@ def _all_workloads(step: Step, scenario: Scenario, store: Store, say: Say) -> tu
             names.append(workload)
         except UserMistake as mistake:  # an option may belong to another workload
             say(f"{workload} is left out: {mistake}")
-    # A joint run would have the given number of clients for each of its workloads.
-    if "concurrency" in (step.chosen or ()):
-        return tuple(names)
-    return joined(tuple(names), subject.searching.workloads_apart(scenario))
+    return turns(subject, scenario, names, step.chosen or frozenset())

@@ -23,7 +23,7 @@ from harness.checkers.run.crash_facts import struck_kinds
 from harness.checkers.signature import Cause
 from harness.code_version import environment
 from harness.errors import HarnessError
-from harness.records.cause_families import Sign, consequences_by_cause
+from harness.records.cause_families import consequences_by_cause
 from harness.records.fix_evidence import Lack, missing_evidence
 from harness.records.night_causes import FAILING, KnownCause
 from harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
@@ -36,13 +36,15 @@ from harness.records.night_memory import (
 from harness.records.night_plan import Step
 from harness.records.night_sightings import (
     SCENARIO_KEYS,
+    name_in_store,
     options_in,
     program_parts,
-    seen_in,
-    shrunk_for,
+    seen_from,
 )
 from harness.records.project import read_project
-from harness.run_result import UNCONFIRMED, RunResult
+from harness.records.shrunk import shrunk_for
+from harness.records.signs import Sign
+from harness.run_result import RunResult
 from harness.scenario import Scenario
 from harness.store import RunFolder, open_run, write_atomically
 
@@ -56,19 +58,20 @@ def causes_in(record: RunRecord, known: Sequence[KnownCause] = ()) -> list[SeenC
     if record.state == TRIAL:
         return []
     hidden = [
-        SeenCause(cause=sign.signature, accept_lines=cause.example.accept_lines)
+        replace(seen_from(sign), accept_lines=cause.example.accept_lines)
         for sign in record.signs
         for cause in known
         if sign.follows and cause.state in FAILING and cause.example.has(sign.signature)
     ]
+    described = {sign.signature: seen_from(sign) for sign in reversed(record.signs)}
     causes = [
-        SeenCause(
-            cause=one.signature,
-            rough=one.rough,
-            is_accepted=one.is_accepted,
-            accept_lines=() if one.of_dependency else (one.entry,),
+        replace(
+            described.get(sighting.signature, SeenCause(cause=sighting.signature)),
+            rough=sighting.rough,
+            is_accepted=sighting.is_accepted,
+            accept_lines=() if sighting.of_dependency else (sighting.entry,),
         )
-        for one in record.sightings
+        for sighting in record.sightings
     ]
     return [*causes, *hidden]
 
@@ -90,13 +93,13 @@ def lack_of(
 def reproducer_of(cause: KnownCause, places: Sequence[Path]) -> RunFolder:
     """Return the reproducer from the first of `places` that has it. Raises HarnessError."""
     folders = [place / cause.example.run for place in places]
-    run = open_run(next((one for one in folders if one.exists()), folders[-1]))
-    return shrunk_for(run, cause.signature) or run
+    run = open_run(next((folder for folder in folders if folder.exists()), folders[-1]))
+    return shrunk_for(run, cause.example.cause) or run
 
 
 def never_the_program(step: Step, store: Path) -> list[Path]:
     """Return the store and the file of accepted causes."""
-    return [Path(one).resolve() for one in (store, step.accept) if one]
+    return [Path(path).resolve() for path in (store, step.accept) if path]
 
 
 def with_run(sample: Sample, seed: int, *, is_hit: bool, is_clean: bool) -> Sample:
@@ -121,7 +124,7 @@ class Observer:
         self.problems: dict[str, str] = {}
         # What an interrupted attempt has seen stays seen.
         earlier = read_observation(file) if file.exists() else Observation(entry=step.name)
-        self._seen = {(one.cause, one.is_accepted): one for one in earlier.seen}
+        self._seen = {(seen.cause, seen.is_accepted): seen for seen in earlier.seen}
         self._parts = dict(earlier.program.parts)
         self._contents = earlier.program.contents
         night = file.parents[2]
@@ -141,7 +144,6 @@ class Observer:
             _written_so_far(file.parent),
             None if step.built_images is None else PlanBuild(Path(step.folder), step.built_images),
         )
-        self._doubts = earlier.doubts
         self._without_evidence: Counter[str] = Counter()
         self._hits: Counter[tuple[Cause, bool]] = Counter()
         budget_s = step.budget_s if step.kind == "search" else 0.0
@@ -167,7 +169,6 @@ class Observer:
     def add_own_run(self, record: RunRecord) -> None:
         """Count a run of the entry itself."""
         causes = causes_in(record, self._known)
-        self.add_doubt(record)
         if record.signs:
             self._signs.append(record.signs)
         if record.state == COUNTED:
@@ -176,25 +177,21 @@ class Observer:
             for cause, failed in self._failures if clean else ():
                 if lack_of(record, cause, failed, has_exact_faults=bool(self._scenario.faults)):
                     self._without_evidence[cause.signature] += 1
-            self._hits.update({(one.cause, one.is_accepted) for one in causes})
+            self._hits.update({(seen.cause, seen.is_accepted) for seen in causes})
         for seen in causes:
             self.add_cause(seen, record.run)
 
-    def add_doubt(self, record: RunRecord) -> bool:
-        """Count a run if it is one of `Observation.doubts`, and return whether it is the first."""
-        is_doubt = UNCONFIRMED in record.facts
-        self._doubts += is_doubt
-        return is_doubt and self._doubts == 1
+    def add_cause(self, seen: SeenCause, run: str, world: str = "") -> None:
+        """Note a cause of the run in the folder `run`, which is empty if it was not stored.
 
-    def add_cause(self, seen: SeenCause, run: str) -> None:
-        """Note a cause of the run in the folder `run`, which is empty if it was not stored."""
+        A reproducer keeps its `world` when the entry has moved to another.
+        """
         key = (seen.cause, seen.is_accepted)
         kept = self._seen.get(key, replace(seen, world=self._scenario.world))
         lines = tuple(dict.fromkeys([*kept.accept_lines, *seen.accept_lines]))
         if not kept.run and self.add_program(run):
-            kept = seen_in(RunFolder(Path(run)), seen.cause)
-            kept = replace(kept, rough=seen.rough)
-        kept = replace(kept, is_accepted=seen.is_accepted, accept_lines=lines)
+            kept = replace(seen, run=name_in_store(run), world=world or self._scenario.world)
+        kept = replace(kept, accept_lines=lines)
         if self._seen.get(key) != kept:
             self._seen[key] = kept
             self.write()
@@ -238,7 +235,6 @@ class Observer:
             reproduced=self.reproduced,
             without_evidence={**self._without_evidence},
             problems=self.problems,
-            doubts=self._doubts,
         )
         write_atomically(self._file, msgspec.json.encode(observation))
 
@@ -247,11 +243,13 @@ def _written_so_far(step: Path) -> set[str]:
     """Return the files that have changed during the earlier parts of an entry's work."""
     files = step.glob(observation_file(step, "*").name)
     programs = [read_observation(file).program for file in files]
-    return {name for one in programs if one.contents for name in one.contents.written}
+    return {name for program in programs if program.contents for name in program.contents.written}
 
 
 def _settings(step: Step, scenario: Scenario) -> str:
     """Return a hash of what decides an entry's rates, apart from the program and the budget."""
     ignored = {"seed", "system", "options", "accept", *SCENARIO_KEYS}
-    keys = {name: one for name, one in msgspec.to_builtins(scenario).items() if name not in ignored}
+    keys = {
+        name: value for name, value in msgspec.to_builtins(scenario).items() if name not in ignored
+    }
     return digest([keys, step.kind, step.all_workloads])

@@ -16,6 +16,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.rules import Rules
 from commands.campaign.nightly.observer import (
     Observer,
     causes_in,
@@ -36,11 +37,8 @@ from harness.records.failure_cause import causes_of, fails_for
 from harness.records.night_causes import KnownCause, needed_of_reproducer
 from harness.records.night_evidence import Sample, SeenCause
 from harness.records.night_sightings import SCENARIO_KEYS
+from harness.records.old_signatures import stands_for
 from harness.scenario import (
-    EPISODE_RULES,
-    FIRST_RULES,
-    STORY_RULES,
-    WORKLOAD_RULES,
     Known,
     Scenario,
     load_scenario,
@@ -94,10 +92,7 @@ def with_its_faults(stored: Scenario, rules: int) -> Scenario:
 
     Other faults might miss its cause, which would then pass for fixed.
     """
-    if not FIRST_RULES <= rules < STORY_RULES:
-        return stored
-    same_faults = max(rules, EPISODE_RULES - 1)
-    return replace(stored, options={WORKLOAD_RULES: same_faults, **stored.options})
+    return stored.under(Rules(rules).newest_with_same_faults) if rules else stored
 
 
 class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,7 +100,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
 
     today: Scenario
     causes: Sequence[KnownCause]
-    """All that the entry has."""
+    """All causes that the entry has."""
     places: Sequence[Path]
     """The folders in which to look for a reproducer."""
     known: Known
@@ -147,7 +142,8 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             record = self._run_once(run, Attempt(1, replace(repeatable, seed=seed)))
             is_hit = self._shows(record, cause)
             is_seen = is_seen or is_hit
-            may_hide = any(map(cause.stands_for, causes_in(record, self.causes)))
+            shown = causes_in(record, self.causes)
+            may_hide = any(stands_for(cause.example, seen) for seen in shown)
             lack = lack_of(record, cause, failed, has_exact_faults=bool(repeatable.faults))
             clean = is_clean(record) and not lack and not may_hide
             sample = with_run(sample, seed, is_hit=is_hit, is_clean=clean)
@@ -169,8 +165,8 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             with suppress(UserMistake):  # the faults of a user's nemesis cannot be written down
                 repeatable = subject.repeating.in_world(run, stored, stored.world)
         stored, repeatable = (
-            for_today(one, self.today, cause.example_options, self.observer.options)
-            for one in (stored, repeatable)
+            for_today(scenario, self.today, cause.example_options, self.observer.options)
+            for scenario in (stored, repeatable)
         )
         prepare(repeatable)
         if not stored.simulated:
@@ -193,13 +189,12 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             raise RunFailed(record.what)
         self.observer.add_program(record.run)
         causes = [
-            one for one in causes_in(record, self.causes) if one.cause not in _unfounded(record)
+            seen for seen in causes_in(record, self.causes) if seen.cause not in _unfounded(record)
         ]
-        is_kept = any(self._is_news(one) and not self.observer.has_run_of(one) for one in causes)
+        is_kept = any(self._is_news(seen) and not self.observer.has_run_of(seen) for seen in causes)
         for seen in causes:
-            self.observer.add_cause(seen, record.run if is_kept else "")
-        is_first_doubt = self.observer.add_doubt(record)
-        if not (is_kept or is_first_doubt):
+            self.observer.add_cause(seen, record.run if is_kept else "", attempt.scenario.world)
+        if not is_kept:
             self.runner.remove(record.run)
         if record.state != COUNTED:
             raise OutOfTime

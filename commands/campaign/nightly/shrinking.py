@@ -28,7 +28,7 @@ from harness.history.shown import printable
 from harness.records.night_causes import KnownCause
 from harness.records.night_folder import NightFolder
 from harness.records.night_plan import NightPlan
-from harness.records.night_sightings import shrunk_for
+from harness.records.shrunk import shrunk_for
 from harness.store import RunFolder, open_run
 from reports.verdicts import shrink_command
 
@@ -48,7 +48,7 @@ def causes_to_shrink(causes: Sequence[KnownCause]) -> list[KnownCause]:
 def shrink_cause(plan: NightPlan, cause: KnownCause, night: NightFolder, bar: Progress) -> None:
     """Shrink the reproducer of `cause`, unless that is done or not possible."""
     run = RunFolder(night.store / cause.example.run)
-    if not run.results.exists() or shrunk_for(run, cause.signature):
+    if not run.results.exists() or shrunk_for(run, cause.example.cause):
         return
     if not shrink_command(run.read_results()) and cause.example.world != "sim":
         return  # real nodes of the reference cluster cannot be replayed

@@ -16,6 +16,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
+from cluster.rules import NEWEST, Rules
 from cluster.systems.compose.record import Differences, files_of_values, restore, stand_ins
 from cluster.systems.option_paths import without_folder
 from commands.campaign.project.completion import completed, found_around
@@ -26,7 +27,7 @@ from commands.campaign.project.private_files import is_named_like_a_key
 from commands.campaign.project.systems import absolute_paths, is_file, load_system
 from harness.errors import UserMistake
 from harness.records.project import COPIES, Project, has_project, read_project
-from harness.scenario import NEWEST_RULES, WORKLOAD_RULES, Scenario
+from harness.scenario import Scenario
 from harness.store import NotARunFolder, RunFolder
 
 _FILES_OF_A_RUN: Final = ("scenario.toml", "results.json", "nodes", "hosts", "project.json", COPIES)
@@ -103,9 +104,7 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
         that its workloads had.
         """
         recorded = read_project(run.path)
-        options = scenario.options
-        if (rules := _rules_of(run)) < NEWEST_RULES:
-            options = {WORKLOAD_RULES: rules, **options}
+        options = scenario.under(_rules_of(run)).options
         if recorded is not None and self.root is not None and self.root != Path(recorded.root):
             options = absolute_paths(relative_paths(options, recorded.root), self.root)
         return msgspec.structs.replace(
@@ -296,12 +295,12 @@ def relative_paths(options: Any, root: str) -> Any:
     return without_folder(options, root)
 
 
-def _rules_of(run: RunFolder) -> int:
+def _rules_of(run: RunFolder) -> Rules:
     """Return the rules by which `run` was checked."""
     try:
-        return run.read_results().workload_rules or NEWEST_RULES
+        return Rules(run.read_results().workload_rules or NEWEST)
     except NotARunFolder:
-        return NEWEST_RULES  # its scenario can still run
+        return Rules()  # its scenario can still run
 
 
 def _system_of(run: RunFolder) -> str:

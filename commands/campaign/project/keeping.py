@@ -30,6 +30,7 @@ from commands.campaign.project.modes import restore_modes
 from commands.campaign.project.private_files import keys_of, private_among
 from commands.campaign.project.references import FILES_MAX, References
 from commands.campaign.project.systems import is_file
+from commands.campaign.project.tracked import tracked_files
 from harness.records.project import COPIES, Project, has_project, read_project, write_project
 from harness.scenario import Scenario
 from harness.store import RunFolder, hide_from_pytest
@@ -46,9 +47,11 @@ class Used(msgspec.Struct, frozen=True, kw_only=True):
     opened: Sequence[str] = ()
     """The files that a simulation saw executed or opened."""
     watched: Sequence[str] = ()
-    """The same in real time. Both may also name folders."""
+    """The files that nodes in real time have opened. `opened` and `watched` may name folders."""
     is_observed: bool = False
-    """Whether these are all that nodes have opened."""
+    """Whether all files are known that nodes have opened."""
+    may_use_tracked: bool = False
+    """Whether only a short run was watched, so that a copy also needs the files that git tracks."""
     began_ns: int = 0
     """When the run began, by `time.time_ns`."""
     deployment: Deployment | None = None
@@ -59,6 +62,9 @@ class Used(msgspec.Struct, frozen=True, kw_only=True):
 def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool) -> None:
     """Write the record of the files that a run of `scenario` has `used`, and `copies` of them."""
     shutil.rmtree(run.path / COPIES, ignore_errors=True)
+    if copies and used.may_use_tracked and is_file(scenario.system):
+        tracked = tracked_files(Path(scenario.system).parent).values()
+        used = msgspec.structs.replace(used, watched=[*used.watched, *map(str, tracked)])
     project = project_of(scenario, used, run.path)
     if project is None:
         return

@@ -19,6 +19,7 @@ from typing import Any
 import msgspec
 
 from cluster.node_names import name_services
+from cluster.rules import NEWEST_RULES, Rules
 from cluster.systems.attributes import check_attributes
 from cluster.systems.catalogue import GROUP, SHIPPED, registered_systems
 from cluster.systems.compose.composed import composed
@@ -35,7 +36,7 @@ from cluster.worlds.images.command_files import with_test_commands
 from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
 from commands.campaign.extras import require_client
 from harness.errors import UserMistake, allowed_names
-from harness.scenario import NEWEST_RULES, REFERENCE, STACK_RULES, WORKLOAD_RULES, Scenario
+from harness.scenario import REFERENCE, Scenario
 from harness.text_files import read_bytes
 from harness.toml_places import located
 from harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
@@ -97,8 +98,32 @@ def is_python_file(name: str) -> bool:
 
 def load_system_of(scenario: Scenario) -> type[System]:
     """Return the class of a scenario's system, under its rules. Raises UserMistake."""
-    rules = scenario.options.get(WORKLOAD_RULES, NEWEST_RULES)  # its type is checked later
-    return load_system(scenario.system, as_stack=rules not in range(STACK_RULES))
+    return load_system(scenario.system, as_stack=scenario.rules.reads_stacks)
+
+
+class SystemLoader:
+    """Loads the class of a system once for a command, and once more for each further run.
+
+    Two runs never share a class, because the user's module may keep state in its variables.
+    """
+
+    def __init__(self) -> None:
+        self._loaded: dict[tuple[str, bool], type[System]] = {}
+        self._has_run = False
+
+    def kind(self, name: str, rules: Rules = NEWEST_RULES) -> type[System]:
+        """Return the class of the system `name`, to plan or check runs. Raises UserMistake."""
+        key = (name, rules.reads_stacks)
+        if key not in self._loaded:
+            self._loaded[key] = load_system(name, as_stack=rules.reads_stacks)
+        return self._loaded[key]
+
+    def kind_to_run(self, scenario: Scenario) -> type[System]:
+        """Return a class for `scenario` that no run has had. Raises UserMistake."""
+        if self._has_run:
+            self._loaded.clear()
+        self._has_run = True
+        return self.kind(scenario.system, scenario.rules)
 
 
 def load_system(
@@ -131,7 +156,9 @@ def _found(name: str, *, as_stack: bool) -> type[System]:
             raise missing_file(name, Path())
         return _in_file(path, as_stack=as_stack)
     # To look for the systems of other packages reads the metadata of all that are installed.
-    registered = {one.name: one for one in SHIPPED if one.name == name} or registered_systems()
+    registered = {
+        entry.name: entry for entry in SHIPPED if entry.name == name
+    } or registered_systems()
     if name not in registered:
         hint = allowed_names(name, system_names())
         raise UserMistake(f"--system: {name!r} is unknown; {hint}, or a file: ./{name}.py")
@@ -171,7 +198,7 @@ def _option(kind: type[System], name: str, value: Any) -> Any:
         raise UserMistake(f"{name_of(kind)} has no option {name!r}; {hint}")
     allowed = kind.options[name]
     if isinstance(allowed, tuple):
-        by_text = {str(one): one for one in allowed}  # `-o` makes a number of "1"
+        by_text = {str(choice): choice for choice in allowed}  # `-o` makes a number of "1"
         if str(value) not in by_text:
             words = ", ".join(by_text)
             raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {words}")
@@ -237,7 +264,9 @@ def _in_file(path: Path, *, as_stack: bool) -> type[System]:
 def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool) -> type[System]:
     try:
         deployment = with_test_commands(load_deployment(path.absolute(), as_up=as_stack))
-        files = {python_client(one.settings) for one in deployment.containers.values()} - {""}
+        files = {
+            python_client(container.settings) for container in deployment.containers.values()
+        } - {""}
         clients = {file: _client_in(path.absolute().parent / file) for file in sorted(files)}
         return composed(deployment, path.absolute(), base, clients=clients, as_stack=as_stack)
     except OSError as error:
@@ -267,7 +296,7 @@ def _in_module(module: ModuleType, name: str) -> type[System]:
     if len(found) == 1:
         return found[0]
     if found:
-        names = ", ".join(one.__name__ for one in found)
+        names = ", ".join(kind.__name__ for kind in found)
         raise UserMistake(f"{name} has several systems ({names}); keep one in each file")
     unfinished = [
         f"{value.__name__} has no {' and no '.join(sorted(value.__abstractmethods__))}"

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 from pathlib import Path
 from typing import Final
 
+from commands.campaign.project.references import script_of
+
 _DOCUMENT_ENDINGS: Final = (".md", ".markdown", ".rst", ".adoc", ".pdf")
 _DOCUMENT_NAMES: Final = ("README", "LICENSE", "COPYING", "NOTICE", "CHANGELOG", "AUTHORS")
 _DOCUMENT_FOLDERS: Final = ("doc", "docs")
+_PLAN: Final = re.compile(rb"^\[\[entries\]\]", re.MULTILINE)
 
 
 def is_document(name: Path) -> bool:
@@ -22,9 +26,9 @@ def is_document(name: Path) -> bool:
 
 
 def tracked_files(folder: Path) -> dict[str, Path]:
-    """Return the files of the repository around `folder` by their names there, except documents.
+    """Return the files of the repository around `folder` by their names there.
 
-    There are none if git tracks nothing in `folder`.
+    Documents and plans of nights are left out. There are none if git tracks nothing in `folder`.
     """
     try:
         if not _git(folder, "ls-files"):
@@ -33,7 +37,14 @@ def tracked_files(folder: Path) -> dict[str, Path]:
         names = _git(top, "ls-files", "-z", "--recurse-submodules").split("\0")
     except (OSError, subprocess.CalledProcessError):
         return {}
-    return {name: top / name for name in names if name and not is_document(Path(name))}
+    files = {name: top / name for name in names if name and not is_document(Path(name))}
+    return {name: file for name, file in files.items() if not _is_plan(file)}
+
+
+def _is_plan(file: Path) -> bool:
+    """A longer budget is no change of the program, and the options are compared by themselves."""
+    text = script_of(file) if file.suffix == ".toml" else b""
+    return b"budget" in text and bool(_PLAN.search(text))
 
 
 def _git(folder: Path, *arguments: str) -> str:

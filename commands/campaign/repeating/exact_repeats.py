@@ -33,6 +33,7 @@ from commands.campaign.systems.repeats import (
     rate_words,
     recorded_failure,
 )
+from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.simulation import first_difference, simulate_system
 from harness.errors import UserMistake
 from harness.records.explanation import read_explanation
@@ -128,7 +129,7 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
     if again["identical"]:
         again["words"] += ", and the logs of the nodes" + (f"; {done} times" if done > 1 else "")
     elif again["same_code"]:
-        again["words"] += f"; {first_difference(replaying.scenario)}"
+        again["words"] += f"; {first_difference(resolve(replaying.scenario))}"
     elif cause and (
         _program_has_changed(job, again) or "verdict" in again["differs"] or again["other_causes"]
     ):

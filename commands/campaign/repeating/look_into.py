@@ -13,6 +13,7 @@ from commands.campaign.project.moves import moves_since
 from commands.campaign.repeating.debuggers import debugger_lines, stopped_processes
 from commands.campaign.repeating.exact_repeats import stored_scenario
 from commands.campaign.repeating.interface import Conclusion, Job, Look
+from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.simulation import run_simulator
 from harness.errors import RunFailed, UserMistake
 from harness.records.armed_crashes import ArmedCrash, armed_crashes
@@ -39,7 +40,7 @@ def look_into(job: Job, look: Look) -> Conclusion:
     calls = str(folder / f"calls-{look.calls_of}.txt") if look.calls_of else ""
     with job.progress("replaying", 0):
         ending = run_simulator(
-            scenario,
+            resolve(scenario),
             job.run.read_tape(),
             folder=str(folder),
             moves=moves_since(job.run, job.copy),

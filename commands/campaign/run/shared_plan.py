@@ -24,7 +24,6 @@ from harness.runner.test import OVERTIME_NS, Test, Workload, arrange, exact_faul
 from harness.scenario import (
     ALL_NEMESES,
     NO_NEMESIS,
-    STRUCK_RULES,
     SURVIVABLE,
     At,
     FaultEntry,
@@ -183,12 +182,13 @@ def make_test(
     """
     exact = exact_faults(scenario.faults) if scenario.faults else None
     limit_ns = round(scenario.time_limit_s * SECOND_NS)
-    must_strike = scenario.must_strike and scenario.rules >= STRUCK_RULES
+    must_strike = scenario.must_strike and scenario.rules.exact_faults_must_strike
     exact_faults_checker = ExactFaults(scenario.faults, must_strike=must_strike)
-    opening: Sequence[Generatorish] = ()
+    # Even an empty opening keeps the first events from exact faults.
+    opening: Generatorish = None if scenario.rules.exact_faults_must_strike else []
     if scenario.drawn.kind and faults.outlasts and not scenario.faults:
         # A slow first answer must not use up a short seed.
-        opening, before_faults = before_faults, ()
+        opening, before_faults = [*before_faults] or opening, ()
     return Test(
         name=scenario.name or scenario.workload,
         workload=scenario.workload,
@@ -206,7 +206,7 @@ def make_test(
             else [*before_faults, sleep(WARM_UP_NS), faults.generator],
             exact=exact if listed is None else any_of(listed, exact),
             outlasts=faults.outlasts,
-            opening=[*opening],
+            opening=opening,
             closing=faults.closing,
             healing=[{"f": "resume"}, faults.final_generator, {"f": "start"}, *after_healing],
             ending=ending,

@@ -10,6 +10,7 @@ import msgspec
 from commands.campaign.run.outcome import Finished
 from commands.campaign.seeds.seed_plan import plan_second_run
 from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.interface import Subject
 from harness.scenario import Scenario
 
 How = Literal["fresh", "again", "altered"]
@@ -49,7 +50,9 @@ class Attempt(msgspec.Struct, frozen=True):
         )
 
 
-def finish(attempt: Attempt, interrupt: Callable[[], None] | None = None) -> Finished:
+def finish(
+    attempt: Attempt, interrupt: Callable[[], None] | None = None, subject: Subject | None = None
+) -> Finished:
     """Simulate an attempt. The result is the same each time, unless `interrupt` raises."""
-    simulate = subject_of(attempt.scenario.system).searching.simulate
+    simulate = (subject or subject_of(attempt.scenario.system)).searching.simulate
     return simulate(attempt.scenario, recorded=attempt.recorded, interrupt=interrupt)

@@ -11,22 +11,27 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
+from math import inf
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from commands.campaign.run.cutting_off import cutting_off
 from commands.campaign.run.interrupts import deferring_interrupts, interruptible
 from commands.campaign.run.places import Say, ignore
 from commands.campaign.run.storing import with_cpu_parts
 from commands.campaign.search.accounts import accounts_of
-from commands.campaign.search.dask_pool import dask_pool
+from commands.campaign.search.dask_pool import LOCAL, dask_pool
 from commands.campaign.search.many_seeds import NOTHING_YET, Search, SearchState, search
 from commands.campaign.search.planner import PLAIN, SearchMode
 from commands.campaign.search.run_record import CUT_OFF
 from commands.campaign.search.runner import Runner
 from commands.campaign.search.verdict import summed_facts
 from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.interface import Subject
+from commands.campaign.subjects.searching import Searching
 from commands.campaign.subjects.single_run import run_seed
 from harness.errors import HarnessError, RunFailed
 from harness.records.coverage_files import Coverage, coverage_file, page_file
@@ -39,6 +44,9 @@ from reports.accounts import runs_phrase
 
 _LONG_SEARCH_SEEDS = 10
 """A search of fewer seeds has none to spare for a very short one."""
+
+_WATCH_SHARE = 0.25
+"""The most of its budget that a search spends on `Subject.watch_files`."""
 
 _SHOWN = (
     "valid",
@@ -113,6 +121,7 @@ def run_seeds(
     memory: SearchState = NOTHING_YET,
     scheduler: str = "",
     say: Say = ignore,
+    subject: Subject | None = None,
 ) -> Summary:
     """Search many seeds, after `prepare`, store the interesting runs, and return the totals, also
     of an interrupted search.
@@ -124,7 +133,11 @@ def run_seeds(
     """
     cores = jobs or os.cpu_count() or 1
     mode = msgspec.structs.replace(mode, is_long=seeds is None or seeds >= _LONG_SEARCH_SEEDS)
-    runner, began_s = Runner(store, start_time, run_seed), time.monotonic()
+    subject, began_s = subject or subject_of(scenario.system), time.monotonic()
+    runner = Runner(store, start_time, partial(run_seed, subject=subject), subject)
+    if scheduler in ("", LOCAL):  # other workers have worlds of their own
+        with cutting_off(time.time() + _WATCH_SHARE * (budget_s or inf), is_first=False):
+            subject.watch_files(scenario)
     with deferring_interrupts(), ExitStack() as stack:
         with interruptible():
             workers = stack.enter_context(dask_pool(scheduler, cores, say, scenario))
@@ -145,7 +158,7 @@ def run_seeds(
         )
         if found.records:
             folder = _run_to_show(found, runner)
-            summary = _summary(scenario, found, mode, folder)
+            summary = _summary(subject.searching, scenario, found, mode, folder)
             _store_totals(summary, found, folder)
             store.point_latest_at(folder.path)
         else:
@@ -177,7 +190,9 @@ def _run_to_show(found: Search, runner: Runner) -> RunFolder:
     return open_run(Path(run))
 
 
-def _summary(scenario: Scenario, found: Search, mode: SearchMode, folder: RunFolder) -> Summary:
+def _summary(
+    searching: Searching, scenario: Scenario, found: Search, mode: SearchMode, folder: RunFolder
+) -> Summary:
     """Return the results of the run in `folder`, with the verdict and the runs of the search."""
     summary = Summary.of(folder.read_results())
     if scenario.simulated:
@@ -206,8 +221,10 @@ def _summary(scenario: Scenario, found: Search, mode: SearchMode, folder: RunFol
     elif found.error:
         summary = summary.replace(error=words_of(found.error))
     if found.valid == "unknown":
-        summary = _with_passed_seeds(scenario, summary, found, mode)
-    return summary if found.first else _with_all_workloads(scenario, summary, found, mode)
+        summary = _with_passed_seeds(searching, scenario, summary, found, mode)
+    return (
+        summary if found.first else _with_all_workloads(searching, scenario, summary, found, mode)
+    )
 
 
 def _of_all_seeds(shown: Summary, found: Search, folder: RunFolder) -> Summary:
@@ -229,11 +246,11 @@ def _of_all_seeds(shown: Summary, found: Search, folder: RunFolder) -> Summary:
 
 
 def _with_passed_seeds(
-    scenario: Scenario, summary: Summary, found: Search, mode: SearchMode
+    searching: Searching, scenario: Scenario, summary: Summary, found: Search, mode: SearchMode
 ) -> Summary:
     """Return the `summary` of an unknown search with what its valid seeds showed, if any."""
     passed = [one for one in found.records if one.valid is True]
-    facts, searching = summed_facts(passed), subject_of(scenario.system).searching
+    facts = summed_facts(passed)
     seen = searching.went_through(scenario, facts, _passed_workloads(found), profiles=mode.profiles)
     totals = Summary(valid=True, seeds=len(passed), facts=facts, accepted=summary.accepted)
     totals = totals.replace(everyday=found.everyday, **seen)
@@ -241,7 +258,7 @@ def _with_passed_seeds(
 
 
 def _with_all_workloads(
-    scenario: Scenario, summary: Summary, found: Search, mode: SearchMode
+    searching: Searching, scenario: Scenario, summary: Summary, found: Search, mode: SearchMode
 ) -> Summary:
     """Return `summary` with what all seeds proved and went through."""
     if len(passed := _passed_workloads(found)) > 1:
@@ -250,7 +267,6 @@ def _with_all_workloads(
         if summary.idle_stores:  # they may have had their turn in other seeds
             checked = {name.rpartition("/")[0] for name in summary.checkers}
             summary = summary.replace(idle_stores=sorted({*summary.idle_stores} - checked))
-    searching = subject_of(scenario.system).searching
     if seen := searching.went_through(scenario, found.facts, passed, profiles=mode.profiles):
         summary = summary.replace(facts=found.facts, seeds_with=found.seeds_with, **seen)
         given = summary.system_options.keys() & scenario.options  # the others are one seed's draws

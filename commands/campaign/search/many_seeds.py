@@ -124,7 +124,8 @@ def search(
             progress(len(recorder.seeds), recorder.not_valid)
 
     runner, earlier = runner or Runner(), memory.records
-    planner = Planner(scenario, seeds, mode, [one for one in earlier if one.state == COUNTED])
+    counted = [record for record in earlier if record.state == COUNTED]
+    planner = Planner(scenario, seeds, mode, counted, runner.subject)
     recorder = Recorder(planner, runner, earlier, keep=keep, on_record=on_record, say=say)
     executor = executor_for(
         jobs,
@@ -151,7 +152,7 @@ def search(
 
 def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: float) -> Search:
     scenario, mode, seeds = planner.scenario, planner.mode, recorder.seeds
-    searching = subject_of(scenario.system).searching
+    searching = planner.searching
     demands = Demands(
         untested_workloads=planner.untested_workloads(),
         kinds_of_fault=searching.kinds_of_fault(scenario, profiles=mode.profiles),

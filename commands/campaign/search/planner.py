@@ -26,6 +26,8 @@ from commands.campaign.search.steering import Steering
 from commands.campaign.seeds.kinds_of_run import CRASH, FULL_SPEED, QUIET
 from commands.campaign.seeds.seed_plan import Place, plan_trial
 from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.interface import Subject
+from commands.campaign.subjects.searching import Searching
 from harness.checkers.finding import Finding
 from harness.checkers.run.episode_facts import ENTRIES_BEGUN
 from harness.records.coverage import Cell
@@ -68,14 +70,17 @@ def fresh_attempt(
     scenario: Scenario, number: int, mode: SearchMode, left_s: float = inf
 ) -> Attempt:
     """Return run `number` of a search of `scenario` that is not steered."""
-    return _attempt_at(scenario, Place(number, left_s, mode.is_long), mode)
+    searching = subject_of(scenario.system).searching
+    return _attempt_at(searching, scenario, Place(number, left_s, mode.is_long), mode)
 
 
-def _attempt_at(scenario: Scenario, place: Place, mode: SearchMode) -> Attempt:
+def _attempt_at(
+    searching: Searching, scenario: Scenario, place: Place, mode: SearchMode
+) -> Attempt:
     number = place.number
     plan = replace(scenario, seed=scenario.seed + number)
     if mode.wide or mode.profiles:
-        plan = subject_of(plan.system).searching.plan_seed(plan, mode.chosen, place, wide=mode.wide)
+        plan = searching.plan_seed(plan, mode.chosen, place, wide=mode.wide)
     return Attempt(number, plan, may_be_longer=mode.profiles and "time_limit_s" not in mode.chosen)
 
 
@@ -88,11 +93,17 @@ class Planner:
     """Plans up to `seeds` attempts, after the `earlier` seeds of a search that was interrupted."""
 
     def __init__(
-        self, scenario: Scenario, seeds: int | None, mode: SearchMode, earlier: Sequence[RunRecord]
+        self,
+        scenario: Scenario,
+        seeds: int | None,
+        mode: SearchMode,
+        earlier: Sequence[RunRecord],
+        subject: Subject | None = None,
     ) -> None:
         self.scenario, self.mode, self.seeds = scenario, mode, seeds
+        self.searching = (subject or subject_of(scenario.system)).searching
         # Seeds that were cut off leave gaps, and are not run again.
-        self._number = max([len(earlier), *(one.seed - scenario.seed + 1 for one in earlier)])
+        self._number = max([len(earlier), *(record.seed - scenario.seed + 1 for record in earlier)])
         self.steering = Steering(Tape(scenario.seed + self._number).stream("steering"))
         for number, record in enumerate(earlier):
             self.steering.remember(number, record.opened)
@@ -106,12 +117,11 @@ class Planner:
         self._owed = {*mode.workloads} if mode.needs_all_guarantees else set()
         """The workloads for which the valid seeds of others do not make up."""
         self._passed_earlier = {
-            self._turns.workload(one.seed - scenario.seed) or scenario.workload
-            for one in earlier
-            if one.valid is True
+            self._turns.workload(record.seed - scenario.seed) or scenario.workload
+            for record in earlier
+            if record.valid is True
         }
-        searching = subject_of(scenario.system).searching
-        self.everyday = searching.everyday_faults(scenario) if mode.profiles else {}
+        self.everyday = self.searching.everyday_faults(scenario) if mode.profiles else {}
         self._checklist = Checklist([*self.everyday], is_repeatable=scenario.simulated)
         self._listed: dict[int, Attempt] = {}
         """The seeds that took entries from the checklist, by their number."""
@@ -133,10 +143,11 @@ class Planner:
     def _attempt(self, number: int, due: tuple[str, ...], left_s: float = inf) -> Attempt:
         workload = self._turns.workload(number) or self.scenario.workload
         place = self._place(number)._replace(left_s=left_s, due=due)
-        return _attempt_at(replace(self.scenario, workload=workload), place, self.mode)
+        given = replace(self.scenario, workload=workload)
+        return _attempt_at(self.searching, given, place, self.mode)
 
     def _place(self, number: int) -> Place:
-        listed = sum(one < number for one in self._listed)
+        listed = sum(other < number for other in self._listed)
         return Place(number, is_long=self.mode.is_long, listed=listed)
 
     def next_attempt(self, left_s: float = inf) -> Attempt | None:
@@ -171,7 +182,8 @@ class Planner:
         number = record.seed - self.scenario.seed
         workload = self._workloads.get(number, self.scenario.workload)
         given = replace(self.scenario, workload=workload)
-        attempt = self._listed.get(number) or _attempt_at(given, self._place(number), self.mode)
+        place = self._place(number)
+        attempt = self._listed.get(number) or _attempt_at(self.searching, given, place, self.mode)
         return attempt.longer() if record.longer else attempt
 
     def learn_from_trial(self, trial: AttemptResult) -> Sequence[str]:
@@ -187,12 +199,16 @@ class Planner:
             self.passed[scenario.workload] = result.checkers
         else:
             found = [
-                Finding.of(one)
+                Finding.of(fields)
                 for each in result.checkers.values()
-                for one in each.get("evidence", ())
+                for fields in each.get("evidence", ())
             ]
             # Where an exit is a finding itself, the run has not waited in the first place.
-            lasting = [one.message for one in found if one.stays_down and not one.is_consequence]
+            lasting = [
+                finding.message
+                for finding in found
+                if finding.stays_down and not finding.is_consequence
+            ]
             self._lasting_exits |= dict.fromkeys(lasting)
         if result.record.is_masked:
             self._owed.add(scenario.workload)
@@ -203,7 +219,7 @@ class Planner:
 
     def untested_workloads(self) -> list[str]:
         """Return the workloads that still need a valid seed before the search may pass."""
-        owed = {name for one in self._owed for name in workloads_in(one)}
+        owed = {name for workload in self._owed for name in workloads_in(workload)}
         needed = owed.difference(*map(workloads_in, self._passed_earlier)) | self._turns.suspects
         if not self._had_all_workloads:
             needed.update(workloads_in(self._workloads.get(0, self.scenario.workload)))

@@ -27,7 +27,6 @@ from commands.campaign.search.run_record import (
     RunRecord,
 )
 from commands.campaign.search.runner import Runner
-from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
 from harness.checkers.signature import Cause
 from harness.records.cause_groups import CAUSES_KEPT_MAX
@@ -48,7 +47,7 @@ class Recorder:
     ) -> None:
         self._planner, self._runner, self._keep = planner, runner, keep
         self._on_record, self._say = on_record, say
-        self._searching = subject_of(planner.scenario.system).searching
+        self._searching = planner.searching
         self._is_simulated = planner.scenario.simulated
         self.seeds: list[RunRecord] = []
         self.others: list[RunRecord] = []

@@ -20,9 +20,9 @@ from harness.checkers.old_causes import cause_from_stored
 from harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
 from harness.checkers.signature import Cause
 from harness.generator import SECOND_NS
-from harness.records.cause_families import Sign, signs_of
 from harness.records.cause_groups import signatures_in
 from harness.records.coverage import Cell
+from harness.records.signs import Sign, signs_of
 from harness.run_result import RunResult
 
 State = Literal["", "trial", "replaced", "late", "not started", "error", "cut off", "unchecked"]
@@ -87,7 +87,7 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     texts, which is all that earlier releases stored.
     """
     signs: tuple[Sign, ...] = ()
-    """In the reference cluster: where its causes and their consequences began."""
+    """The first finding of each cause, accepted or not, and of each consequence."""
     user_checkers: tuple[str, ...] = ()
     """The names of the user's own checkers that have judged it."""
 

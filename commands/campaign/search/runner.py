@@ -41,6 +41,7 @@ from commands.campaign.search.run_record import (
 )
 from commands.campaign.search.steering import PLAN_STREAMS
 from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.interface import Subject
 from commands.campaign.subjects.single_run import run_seed
 from harness.checkers.signature import Cause
 from harness.errors import RunFailed
@@ -72,6 +73,8 @@ class Runner(msgspec.Struct, frozen=True):
     store: Store | None = None
     start_time: str = ""
     run_in_real_time: Callable[[Scenario, Store, str], Summary] = run_seed
+    subject: Subject | None = None
+    """The subject of the search. Without it, each attempt loads its system itself."""
 
     def run(self, order: Order) -> AttemptResult | None:
         """Return the result, or None if it is too late to begin. Raises NotDeterministic."""
@@ -113,7 +116,7 @@ class Runner(msgspec.Struct, frozen=True):
 
     def _simulate_once(self, order: Order) -> tuple[Finished, AttemptResult]:
         attempt, scenario, began_s = order.attempt, order.attempt.scenario, time.monotonic()
-        subject, interrupt = subject_of(scenario.system), partial(give_up_at, order.give_up_s)
+        subject, interrupt = self._subject_of(scenario), partial(give_up_at, order.give_up_s)
         cut = cutting_off(order.cut_s, is_first=attempt.is_first)
         if self.store and not subject.quick_seeds:
             with self._new_run(scenario) as folder, keeping_evidence(folder):
@@ -123,7 +126,7 @@ class Runner(msgspec.Struct, frozen=True):
                 run = store_finished(finished, folder).run
             return finished, result_of(attempt, finished.results, run)
         with cut, interruptible():
-            finished = finish(attempt, interrupt)
+            finished = finish(attempt, interrupt, subject)
         result = result_of(attempt, finished.results)
         is_new = result.record.is_failure and not order.known_causes >= {*result.record.causes}
         is_slow = time.monotonic() - began_s >= _QUICK_S
@@ -168,13 +171,13 @@ class Runner(msgspec.Struct, frozen=True):
     def store_again(self, attempt: Attempt) -> str:
         """Simulate an attempt that was not stored once more, and return its folder."""
         with self._new_run(attempt.scenario) as folder:
-            simulate = subject_of(attempt.scenario.system).searching.simulate_into
+            simulate = self._subject_of(attempt.scenario).searching.simulate_into
             return store_finished(simulate(attempt.scenario, attempt.recorded, folder), folder).run
 
     def store_unchecked(self, result: AttemptResult) -> str:
         """Give results to a run that was ended by force, and return its folder."""
         attempt, record = result.attempt, result.record
-        name = subject_of(attempt.scenario.system).run_name(attempt.scenario)
+        name = self._subject_of(attempt.scenario).run_name(attempt.scenario)
         folder = RunFolder(Path(record.run or self._store.new_folder(name, self.start_time)))
         stored = store_unfinished(attempt.scenario, folder, record.what, is_first=attempt.is_first)
         return stored.run
@@ -184,6 +187,9 @@ class Runner(msgspec.Struct, frozen=True):
         if run and self.store:
             self.store.remove(RunFolder(Path(run)))
 
+    def _subject_of(self, scenario: Scenario) -> Subject:
+        return self.subject or subject_of(scenario.system)
+
     @property
     def _store(self) -> Store:
         assert self.store is not None
@@ -191,7 +197,7 @@ class Runner(msgspec.Struct, frozen=True):
 
     @contextmanager
     def _new_run(self, scenario: Scenario) -> Iterator[RunFolder]:
-        name = subject_of(scenario.system).run_name(scenario)
+        name = self._subject_of(scenario).run_name(scenario)
         with self._store.new_run(name, self.start_time) as folder:
             yield folder
 

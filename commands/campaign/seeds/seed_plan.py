@@ -25,6 +25,7 @@ from commands.campaign.seeds.settings import pick
 from commands.campaign.systems.everyday_list import is_application
 from commands.campaign.systems.faults import episode_scope, everyday_list, planned_entries
 from commands.campaign.systems.joint_scenarios import with_workloads
+from commands.campaign.systems.resolved_run import resolve
 from harness.scenario import (
     ALL_NEMESES,
     NO_NEMESIS,
@@ -131,7 +132,7 @@ def listed_faults(given: Scenario, system: System) -> dict[str, float]:
     if given.faults or not _draws_its_kind(given, system):
         return {}
     plan = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=EVERYDAY))
-    return {entry.name: entry.cost_s for entry in everyday_list(plan, system)}
+    return {entry.name: entry.cost_s for entry in everyday_list(resolve(plan, system))}
 
 
 def _draws_its_kind(given: Scenario, system: System) -> bool:
@@ -267,7 +268,7 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
         return replace(plan, drawn=replace(plan.drawn, entries=entries))
     if kind not in (EPISODES, kinds.ONE_NODE):
         return plan
-    scope = episode_scope(plan, system)
+    scope = episode_scope(resolve(plan, system))
     order = kinds.CLUSTER_EPISODES if scope.fails_over else kinds.SINGLE_EPISODES
     possible = possible_openings(scope)
     names = _rotated([name for name in order if name in possible], given, place)
@@ -316,7 +317,8 @@ def _with_deadline(plan: Scenario, system: System, place: Place, *, is_chosen: b
 
 
 def _costs_s(plan: Scenario, system: System) -> list[float]:
-    return [entry.cost_s for entry in planned_entries(plan, system)] if plan.drawn.entries else []
+    entries = planned_entries(resolve(plan, system)) if plan.drawn.entries else []
+    return [entry.cost_s for entry in entries]
 
 
 def _time_for_entries(plan: Scenario, system: System, place: Place, left_s: float) -> float:

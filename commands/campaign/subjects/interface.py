@@ -3,6 +3,8 @@
 Commands never ask which kind they have. If they need something that differs between the kinds, add
 a method here. Whether a run repeats exactly depends on its world (`Scenario.simulated`), not on the
 kind.
+
+A command hands one subject down, so that a system is loaded once.
 """
 
 from __future__ import annotations
@@ -85,6 +87,10 @@ class Subject(Protocol):
 
     def needs(self, scenario: Scenario, say: Say) -> Needs:
         """Return what a run on real nodes needs of its place; `say` gets warnings."""
+
+    def watch_files(self, scenario: Scenario) -> None:
+        """Learn for all workers of a search which files the nodes open, if its runs cannot."""
+        return
 
     def run_name(self, scenario: Scenario) -> str:
         """Return the name of the scenario's runs in the store."""

@@ -14,6 +14,7 @@ from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
 from commands.campaign.run.storing import store_finished
 from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.interface import Subject
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store
@@ -28,10 +29,16 @@ def isolate(scenario: Scenario) -> None:
             ensure_isolation()
 
 
-def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = None) -> None:
+def prepare(
+    scenario: Scenario,
+    say: Say = ignore,
+    reach: SshAccess | None = None,
+    *,
+    subject: Subject | None = None,
+) -> None:
     """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
     if not scenario.simulated:
-        subject = subject_of(scenario.system)
+        subject = subject or subject_of(scenario.system)
         with offering_another_world(scenario, subject.try_world):
             prepare_place(scenario.world, subject.needs(scenario, say), say, reach)
 
@@ -42,9 +49,11 @@ def run_seed(
     start_time: str,
     reach: SshAccess | None = None,
     on_begin: Callable[[], None] = ignore,
+    *,
+    subject: Subject | None = None,
 ) -> Summary:
     """Run the scenario with its own seed, after `prepare`, and store the run. Raises RunFailed."""
-    subject = subject_of(scenario.system)
+    subject = subject or subject_of(scenario.system)
     name = subject.run_name(scenario)
     load_s = subject.load_real_s(scenario)
     rest = LAST_EPISODES if EPISODES in scenario.nemesis else RECOVERY

@@ -10,8 +10,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from cluster.systems.placeholders import NAMES
+from cluster.systems.system import System
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.project.systems import absolute_paths, load_system, load_system_of, name_of
+from commands.campaign.project.systems import SystemLoader, absolute_paths, name_of
 from commands.campaign.repeating.system import SystemRepeating
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say, prepare_images
@@ -25,7 +26,9 @@ from commands.campaign.systems.execution import (
     unknown_placeholders,
 )
 from commands.campaign.systems.faults import system_faults
-from commands.campaign.systems.plan import system_with_options
+from commands.campaign.systems.options import system_with_options
+from commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from commands.campaign.systems.watching import SEEN, seen_in_short_run
 from harness.errors import UserMistake
 from harness.scenario import Scenario, workloads_in
 from harness.store import RunFolder, check_folder_name, folder_name
@@ -51,17 +54,24 @@ class SystemUnderTest(Subject):
     """See `Subject`. `name` is a name of the catalogue or a file."""
 
     default_world = "local"
-    searching: SystemSearching = SystemSearching()
     repeating = SystemRepeating()
 
     def __init__(self, name: str) -> None:
-        self._name = name
+        self._name, self._loader = name, SystemLoader()
+        self.searching: SystemSearching = SystemSearching(self._loader)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """A worker loads the system itself, but need not watch a short run again."""
+        return type(self), (self._name,), SEEN
+
+    def __setstate__(self, seen: Mapping[str, list[str]]) -> None:
+        SEEN.update(seen)
 
     def default_workload(self) -> str:
         return ""
 
     def usual_size(self, world: str, hosts: int = 0) -> Mapping[str, Any]:
-        nodes = load_system(self._name).nodes
+        nodes = self._loader.kind(self._name).nodes
         clients = max(CLIENTS_MIN, 2 * nodes)
         return {
             "nodes": nodes,
@@ -79,7 +89,7 @@ class SystemUnderTest(Subject):
     def check(self, scenario: Scenario) -> None:
         check_folder_name("scenario's name", self.run_name(scenario))
         with offering_another_world(scenario, try_system):
-            check_system(scenario)
+            check_system(scenario, self._kind(scenario))
 
     def try_world(self, scenario: Scenario) -> None:
         try_system(scenario)
@@ -88,14 +98,15 @@ class SystemUnderTest(Subject):
         return world == "local"
 
     def needs(self, scenario: Scenario, say: Say) -> Needs:
-        system = system_with_options(load_system_of(scenario), scenario)
+        run = self._resolved(scenario)
+        system = run.system
         for name in unknown_placeholders(system, scenario)[:_WARNINGS_MAX]:
             say(
                 f"{scenario.system}: {{{name}}} is no placeholder, "
                 "so the program gets it as it stands; "
                 f"placeholders: {', '.join(NAMES)}, n1, n2 ... and options"
             )
-        needed = system_faults(scenario, system).package.needs
+        needed = system_faults(run).package.needs
         return Needs(
             nodes=scenario.nodes,
             image=lambda say: prepare_images(scenario, system, say),
@@ -104,12 +115,15 @@ class SystemUnderTest(Subject):
             root=True,
         )
 
+    def watch_files(self, scenario: Scenario) -> None:
+        seen_in_short_run(self._resolved(scenario))
+
     def run_name(self, scenario: Scenario) -> str:
         workloads = "+".join(Path(name).stem for name in workloads_in(scenario.workload))
         system = Path(scenario.system).stem
         if system == "system":  # the usual name of the file says nothing
             with suppress(UserMistake):  # an edit during a search must not lose its failure
-                system = name_of(load_system_of(scenario))
+                system = name_of(self._kind(scenario))
         return scenario.name or folder_name(f"{workloads}-{system}")
 
     def describe_nodes(self, scenario: Scenario) -> str:
@@ -118,4 +132,11 @@ class SystemUnderTest(Subject):
     def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
         if scenario.simulated:
             return self.searching.simulate(scenario, folder=folder, twice=True)
-        return execute_system(scenario, folder, reach)
+        system = system_with_options(self._loader.kind_to_run(scenario), scenario)
+        return execute_system(scenario, folder, reach, system=system)
+
+    def _kind(self, scenario: Scenario) -> type[System]:
+        return self._loader.kind(scenario.system, scenario.rules)
+
+    def _resolved(self, scenario: Scenario) -> ResolvedRun:
+        return resolve(scenario, system_with_options(self._kind(scenario), scenario))

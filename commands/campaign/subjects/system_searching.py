@@ -8,11 +8,13 @@ from collections.abc import Set as AbstractSet
 from typing import Any
 
 from cluster.systems.system import System
-from commands.campaign.project.systems import load_system_of, with_options
+from commands.campaign.project.systems import SystemLoader, with_options
 from commands.campaign.run.outcome import Finished
 from commands.campaign.seeds.seed_plan import Place, listed_faults, plan_seed
 from commands.campaign.subjects.searching import Searching
 from commands.campaign.systems.faults import faults_left_out
+from commands.campaign.systems.options import system_with_options
+from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.supported_workloads import Probe, supported_workloads
 from commands.campaign.systems.versions import set_versions
 from commands.campaign.systems.went_through import (
@@ -30,8 +32,12 @@ from harness.store import RunFolder
 class SystemSearching(Searching):
     """See `Searching`."""
 
+    def __init__(self, loader: SystemLoader) -> None:
+        self._loader = loader
+
     def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
-        return supported_workloads(scenario, probe)
+        kind = self._loader.kind(scenario.system, scenario.rules)
+        return supported_workloads(scenario, kind, probe)
 
     def workloads_apart(self, scenario: Scenario) -> Collection[str]:
         declared = self.system(scenario).shares_data
@@ -71,7 +77,7 @@ class SystemSearching(Searching):
         return {"happened": happened, "never": [*soon, *others], "never_yet": soon}
 
     def system(self, scenario: Scenario) -> System:
-        kind = load_system_of(scenario)
+        kind = self._loader.kind(scenario.system, scenario.rules)
         own = {name: value for name, value in scenario.options.items() if name in kind.options}
         system = with_options(kind, own)
         set_versions(system, scenario)
@@ -85,7 +91,8 @@ class SystemSearching(Searching):
     def simulate(self, scenario: Scenario, **more: Any) -> Finished:
         from commands.campaign.systems.simulation import simulate_system
 
-        return simulate_system(scenario, **more)
+        system = system_with_options(self._loader.kind_to_run(scenario), scenario)
+        return simulate_system(scenario, system=system, **more)
 
     def simulate_into(
         self,
@@ -112,4 +119,4 @@ class SystemSearching(Searching):
     def first_different_call(self, scenario: Scenario) -> str:
         from commands.campaign.systems.simulation import first_difference
 
-        return first_difference(scenario)
+        return first_difference(resolve(scenario))

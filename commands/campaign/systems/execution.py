@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import time
+from contextlib import closing
 from difflib import get_close_matches
 from functools import partial
 from pathlib import Path
@@ -19,14 +20,12 @@ from cluster.systems.secrets_around import secrets_of_system
 from cluster.systems.services import (
     all_nodes,
     client_nodes,
-    further_nodes,
     named_groups,
-    own_nodes,
     services_of,
     stores_of,
     without_a_leader,
 )
-from cluster.systems.system import System, changes_members
+from cluster.systems.system import System
 from cluster.worlds.hosts.docker.compose_host import limit_of_power_losses
 from cluster.worlds.hosts.namespaces.opened_files import OpenedFiles
 from cluster.worlds.hosts.namespaces.unprivileged import try_isolation
@@ -34,12 +33,11 @@ from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.platforms import require_simulator
 from cluster.worlds.real_time.log_watch import LogWatch
 from cluster.worlds.system.programs import find_program
-from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
 from cluster.worlds.time_spent import SPENT
 from commands.campaign.project.copies import name_of_copy
 from commands.campaign.project.extensions import keep_files
-from commands.campaign.project.keeping import Used, project_of
+from commands.campaign.project.keeping import Used
 from commands.campaign.project.libraries import program_hashes
 from commands.campaign.project.systems import (
     changed_options,
@@ -49,24 +47,18 @@ from commands.campaign.project.systems import (
 )
 from commands.campaign.run.cutting_off import for_safety
 from commands.campaign.run.outcome import Finished, judge_run
-from commands.campaign.run.places import make_hosts
 from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import acceptance_of
-from commands.campaign.systems.faults import check_faults
 from commands.campaign.systems.known_client import known_methods
-from commands.campaign.systems.observation import Beside, Observed, observe
-from commands.campaign.systems.plan import (
-    NAME_RULE,
-    SystemPlan,
-    all_methods,
-    plan_system,
-    system_with_options,
-)
+from commands.campaign.systems.observation import Beside, Observed, observe, real_world
+from commands.campaign.systems.options import name_rule, system_with_options
+from commands.campaign.systems.plan import SystemPlan, all_methods, plan_system
+from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.services import check_services
 from commands.campaign.systems.stack_notes import how_to_separate, limits_of
-from commands.campaign.systems.undisturbed import run_undisturbed
-from commands.campaign.systems.versions import first_versions, running_versions
+from commands.campaign.systems.versions import running_versions
+from commands.campaign.systems.watching import seen_in_short_run, watches_judged_runs
 from harness.checkers.run.cut_off import longest_wait
 from harness.errors import UserMistake
 from harness.runner.test import triggers_of
@@ -91,11 +83,11 @@ def found_system(system: str, folder: Path) -> str:
     raise missing_file(system, folder)
 
 
-def check_system(scenario: Scenario) -> None:
+def check_system(scenario: Scenario, kind: type[System] | None = None) -> ResolvedRun:
     """Raise UserMistake if the scenario cannot run as written, as far as that shows before
-    a start.
+    a start. `kind` is the class of its system, if that is loaded.
     """
-    kind = load_system_of(scenario)
+    kind = kind or load_system_of(scenario)
     if scenario.simulated:
         with world_errors():
             require_simulator()
@@ -125,17 +117,15 @@ def check_system(scenario: Scenario) -> None:
         raise UserMistake(f"{scenario.system} names no client; run the workload {TEST_COMMANDS}")
     for workload in workloads_in(scenario.workload):
         _refuse_misspelt_promise(system, scenario, workload)
-    hooks, further = changes_members(type(system)), further_nodes(system)
-    own = own_nodes(system, scenario.nodes)
-    check_faults(scenario, system.versions, system.faults, hooks=hooks, own=own, further=further)
+    run = resolve(scenario, system)
     check_services(system, scenario)
-    _check_plan(scenario, system)
+    _check_plan(run)
+    return run
 
 
 def try_system(scenario: Scenario) -> None:
     """Raise an error unless this machine can run `scenario` in its world, ``local`` or ``sim``."""
-    check_system(scenario)
-    kind = load_system_of(scenario)
+    kind = type(check_system(scenario).system)
     if kind.version and kind.install:  # perhaps only its image has the program
         find_program(kind.version, kind.install)
     if scenario.simulated:
@@ -146,17 +136,18 @@ def try_system(scenario: Scenario) -> None:
         try_isolation()
 
 
-def _check_plan(scenario: Scenario, system: System) -> None:
+def _check_plan(run: ResolvedRun) -> None:
     """Make the plan that the run will make when its nodes are up. Raises UserMistake.
 
     If the methods of the client are not known yet, it is taken to have all.
     """
+    scenario, system = run.scenario, run.system
     methods = known_methods(system)
     if methods is None:
         methods = all_methods(scenario.workload)
     elif missing := [name for name in system.maintenance if name not in methods]:
         raise UserMistake(f"{scenario.system}: maintenance: the client has no method {missing[0]}")
-    plan_system(scenario, Tape(scenario.seed), system, methods)
+    plan_system(run, Tape(scenario.seed), methods)
 
 
 def _refuse_misspelt_promise(system: System, scenario: Scenario, workload: str) -> None:
@@ -177,9 +168,9 @@ def unknown_placeholders(system: System, scenario: Scenario) -> list[str]:
 
 def _needs_leader(scenario: Scenario) -> bool:
     """Return whether an exact fault depends on who leads."""
-    triggers = [one for first in triggers_of(scenario.faults) for one in chain_of(first)]
+    triggers = [trigger for first in triggers_of(scenario.faults) for trigger in chain_of(first)]
     words = [word for fault in scenario.faults for word in fault.targets]
-    words += [word for one in triggers for word in (one.event, one.on)]
+    words += [word for trigger in triggers for word in (trigger.event, trigger.on)]
     return not {"leader", "follower", "leader-changed"}.isdisjoint(words)
 
 
@@ -189,62 +180,53 @@ def execute_system(
     reach: SshAccess | None = None,
     *,
     beside: Beside | None = None,
+    system: System | None = None,
 ) -> Finished:
-    """Run `scenario` on its system. Raises RunFailed with the end of a node's log, and UserMistake.
+    """Run `scenario` in real time. Raises RunFailed with the end of a node's log, and UserMistake.
 
-    `beside` begins with the load, and the nodes run until it has ended.
+    `beside` begins with the load, and the nodes run until it has ended. For `system` see `resolve`.
     """
-    system = _system_of(scenario)
-    scenario = store_scenario(scenario, folder)
-    runs_here = scenario.world == "local" and not deployment_in(system)
-    has_project = is_file(scenario.system) or bool(project_of(scenario, Used(), folder.path))
-    # The run may have to be repeated, and `beside` can run only once.
-    opened = OpenedFiles(can_watch=runs_here and has_project and beside is None)
-    began_ns = time.time_ns()
-    run = partial(_run_and_judge, scenario, folder, reach=reach, beside=beside)
-    finished = run_undisturbed(
-        partial(run, system), lambda: run(_system_of(scenario), ""), opened, folder
-    )
-    if runs_here:
+    run = resolve(store_scenario(scenario, folder), system)
+    seen = seen_in_short_run(run)
+    opened, began_ns = OpenedFiles(can_watch=watches_judged_runs(run)), time.time_ns()
+    with closing(opened):
+        finished = _run_and_judge(run, folder, opened.file, reach=reach, beside=beside)
+    if scenario.world == "local" and not deployment_in(run.system):
         # An installed program is no file of the project, and can change under the same version.
         programs = [shutil.which(command[0]) for command in finished.used.commands if command]
         finished.results["environment"] |= program_hashes(filter(None, programs))
     used = msgspec.structs.replace(
-        finished.used, watched=opened.paths, is_observed=opened.is_complete, began_ns=began_ns
+        finished.used,
+        watched=seen or opened.paths,
+        is_observed=opened.is_complete,
+        may_use_tracked=seen is not None,
+        began_ns=began_ns,
     )
     return msgspec.structs.replace(finished, used=used, replayable=finished.results.valid is False)
 
 
-def _system_of(scenario: Scenario) -> System:
-    return system_with_options(load_system_of(scenario), scenario)
-
-
 def _run_and_judge(
-    scenario: Scenario,
+    run: ResolvedRun,
     folder: RunFolder,
-    system: System,
     opened: str,
     *,
     reach: SshAccess | None,
     beside: Beside | None,
 ) -> Finished:
     plans: list[SystemPlan] = []
-    world = partial(_world, scenario, system, folder.path, reach, opened)
-    tape = Tape(scenario.seed)
-    with (
-        offering_another_world(scenario, try_system),
-        LogWatch(folder.path, all_nodes(system, scenario.nodes)) as logs,
-    ):
-        observed = observe(scenario, world, folder, tape, planned=plans.append, beside=beside)
+    world, tape = partial(real_world, run, folder.path, reach, opened), Tape(run.scenario.seed)
+    with offering_another_world(run.scenario, try_system), LogWatch(folder.path, run.nodes) as logs:
+        observed = observe(run, world, folder, tape, planned=plans.append, beside=beside)
     logs.store(observed.began_ns)
-    plans = plans or [plan_system(scenario, tape, system, all_methods(scenario.workload))]
-    return judge_system(plans[0], system, observed)
+    plans = plans or [plan_system(run, tape, all_methods(run.scenario.workload))]
+    return judge_system(run, plans[0], observed)
 
 
 def judge_system(
-    plan: SystemPlan, system: System, observed: Observed, fingerprint: str = ""
+    run: ResolvedRun, plan: SystemPlan, observed: Observed, fingerprint: str = ""
 ) -> Finished:
-    """Judge a run of `system`; a simulated one has a `fingerprint`."""
+    """Judge what was `observed` of `run`; a simulated one has a `fingerprint`."""
+    system = run.system
     if observed.is_cut_off:
         history = observed.journal.operations
         wait = longest_wait(history, observed.duration_ns, observed.wait)
@@ -256,12 +238,14 @@ def judge_system(
     )
     if deployment := deployment_in(system):
         services["node_groups"] = {name: [*nodes] for name, nodes in named_groups(system).items()}
-        services["images"] = {name: one.image_id for name, one in deployment.containers.items()}
+        services["images"] = {
+            name: container.image_id for name, container in deployment.containers.items()
+        }
         has_commands = plan.scenario.workload == TEST_COMMANDS
         asked = [] if has_commands else [*dict.fromkeys(plan.test.client_nodes)]
         if plan.stores:
             services["idle_stores"] = sorted(
-                stores_of(system).keys() - {one.name for one in plan.stores}
+                stores_of(system).keys() - {store.name for store in plan.stores}
             )
         services["not_honoured"] = [*limits_of(system, asked, observed.state), *deployment.notes]
         if plan.scenario.world == "docker":
@@ -274,7 +258,7 @@ def judge_system(
         trace=observed.trace,
         state=observed.state,
         raft=None,
-        acceptance=acceptance_of(system, plan.scenario),
+        acceptance=acceptance_of(run),
         draws=observed.draws,
         fingerprint=fingerprint,
         duration_ns=observed.duration_ns,
@@ -282,7 +266,7 @@ def judge_system(
         system_options=changed_options(type(system), plan.scenario.options) | load,
         program=observed.program,
         versions=running_versions(observed.trace),
-        workload_rules=plan.scenario.rules,
+        workload_rules=run.rules.version,
         promise=plan.promise,
         promise_source=system.source,
         disk_rule=name_rule(plan.scenario),
@@ -316,24 +300,3 @@ def store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:
         shutil.copyfile(scenario.system, folder.path / name_of_copy(scenario.system))
     keep_files(folder, copies=scenario.keep_program)
     return scenario
-
-
-def _world(
-    scenario: Scenario, system: System, path: Path, reach: SshAccess | None, opened: str = ""
-) -> SystemWorld:
-    options = {"name_rule": name_rule(scenario), "zeros": scenario.zeros, "seed": scenario.seed}
-    if opened:
-        options["opened"] = opened
-    return SystemWorld(
-        system,
-        all_nodes(system, scenario.nodes),
-        hosts=make_hosts(scenario, system, path, reach, **options),
-        folder=path,
-        name=scenario.world,
-        first_versions=first_versions(system, scenario),
-    )
-
-
-def name_rule(scenario: Scenario) -> str:
-    """Return how disks keep file names, see `PowerDisk`."""
-    return str(scenario.options.get(NAME_RULE, "ext4"))

@@ -12,41 +12,42 @@ from cluster.systems.compose.deployment import Container, containers_of
 from cluster.systems.compose.programs import is_database
 from cluster.systems.dependency import Dependency
 from cluster.systems.last_words import reports_corruption
-from cluster.systems.services import all_nodes, is_worker, kind_of, services_of, stores_of
+from cluster.systems.services import is_worker, kind_of, services_of, stores_of
 from cluster.systems.system import System
 from cluster.trace import Event, Stopped
+from commands.campaign.systems.resolved_run import ResolvedRun
 from harness.checkers.acceptance import Acceptance
 from harness.checkers.exits import signal_of
 from harness.checkers.run import paired_faults
 from harness.checkers.run.rejoin import broken_at
-from harness.scenario import EVERYDAY_RULES, OUTAGE_RULES, Scenario
 
 _CRASHES: Final = ("SIGILL", "SIGBUS", "SIGFPE", "SIGSEGV")
 """Not SIGABRT: that is how an uncaught exception ends a program in C++."""
 
 
-def acceptance_of(system: System, scenario: Scenario) -> Acceptance:
-    """Return what a run of `system` accepts, and which weaknesses its nodes are known for."""
-    kinds = {node: kind_of(system, service_of(node)) for node in all_nodes(system, scenario.nodes)}
+def acceptance_of(run: ResolvedRun) -> Acceptance:
+    """Return what `run` accepts, and which weaknesses its nodes are known for."""
+    system = run.system
+    kinds = {node: kind_of(system, service_of(node)) for node in run.nodes}
     weaknesses = {node: kind.known_weaknesses for node, kind in kinds.items()}
     of_stores = {store: weaknesses[nodes[0]] for store, nodes in stores_of(system).items()}
     return Acceptance(
-        scenario.accept,
+        run.scenario.accept,
         weaknesses={"": system.known_weaknesses, **of_stores, **weaknesses},
         dependencies=frozenset(node for node in kinds if issubclass(kinds[node], Dependency)),
-        is_narrow=scenario.rules >= EVERYDAY_RULES,
+        is_narrow=run.rules.accepts_narrowly,
     )
 
 
 class RulesOfRun:
     """Implements `cluster.worlds.system.recovery.ExitRules`."""
 
-    def __init__(self, system: System, scenario: Scenario) -> None:
-        self._nodes = all_nodes(system, scenario.nodes)
-        self._acceptance = acceptance_of(system, scenario)
-        self._containers = containers_of(system)
-        self.needs = needs_of(system, self._nodes) if scenario.rules >= OUTAGE_RULES else {}
-        self.asks_why = scenario.rules >= EVERYDAY_RULES
+    def __init__(self, run: ResolvedRun) -> None:
+        self._nodes = run.nodes
+        self._acceptance = acceptance_of(run)
+        self._containers = containers_of(run.system)
+        self.needs = needs_of(run.system, run.nodes) if run.rules.excuses_exits else {}
+        self.asks_why = run.rules.asks_why_nodes_exit
 
     def is_disturbed(self, node: str, trace: Sequence[Event]) -> bool:
         """See `ExitRules`."""
@@ -72,10 +73,10 @@ class RulesOfRun:
         if not self._containers:
             return True
         policy = self._containers[ending.node].restarts
-        own = [one for one in trace if isinstance(one, Stopped) and one.node == ending.node]
+        own = [event for event in trace if isinstance(event, Stopped) and event.node == ending.node]
         # The start after a fault is like one by hand, from which Docker counts anew.
-        exits = takewhile(lambda one: one.cause == "error", reversed(own))
-        exits_ns = sorted(one.at_ns for one in exits)
+        exits = takewhile(lambda stop: stop.cause == "error", reversed(own))
+        exits_ns = sorted(stop.at_ns for stop in exits)
         return policy is not None and policy.allows(ending.exit_code, exits_ns)
 
     def may_repair(self, ending: Stopped, trace: Sequence[Event]) -> bool:
@@ -115,12 +116,12 @@ def _needed_by(node: str, containers: Mapping[str, Container]) -> list[str]:
     """
     own = containers[node]
     others = {
-        name: one
-        for name, one in containers.items()
+        name: other
+        for name, other in containers.items()
         if service_of(name) != service_of(node) and node not in _used_by(name, containers)
     }
     words = {*re.findall(r"[\w.-]+", " ".join([*own.command, *own.environment.values()]))}
-    servers = [name for name, one in others.items() if _is_server(one)]
+    servers = [name for name, other in others.items() if _is_server(other)]
     needed = {*own.depends_on, *(name for name in others if words & {*others[name].names})}
     databases = {name for name in others if is_database(others[name])}
     if is_database(own):

@@ -1,39 +1,31 @@
-"""The faults of a system's run: which it can have, which it has by default, and at what pace."""
+"""The faults of a system's run: their generators, their pace, and what episodes may do."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 
 import msgspec
 
 from cluster.systems.described import DescribedService
-from cluster.systems.services import all_nodes, further_nodes, own_nodes, services_of
+from cluster.systems.services import further_nodes, services_of
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System, changes_members
 from cluster.worlds.system.abilities import abilities
 from commands.campaign.project.extensions import is_file
 from commands.campaign.run.shared_plan import (
     exact_package,
-    expand_groups,
-    node_names,
-    possible_nemeses,
     random_packages,
     with_ending,
 )
-from commands.campaign.run.world_errors import UnsupportedByWorld
 from commands.campaign.systems.everyday_list import is_application, list_for
+from commands.campaign.systems.fault_choice import VERB_OF_NEMESIS, check_faults
+from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import at_services, further_scopes, last_episodes
-from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
 from harness.errors import UserMistake
-from harness.fault_names import (
-    fault_name,
-    listed_faults,
-    listed_needs,
-)
 from harness.generator import SECOND_NS, Generatorish
 from harness.runner.client import Nemesis
-from harness.scenario import ALL_NEMESES, EVERYDAY_RULES, NO_NEMESIS, Drawn, Scenario, workloads_in
-from nemesis.catalogue import NEMESES, REFERENCE_ONLY, nemeses_in, strikes_of
+from harness.scenario import ALL_NEMESES, Drawn, Scenario, workloads_in
+from nemesis.catalogue import nemeses_in, strikes_of
 from nemesis.episodes.everyday import EVERYDAY, Entry, everyday_episodes
 from nemesis.episodes.program_schedule import (
     MESSAGES,
@@ -44,27 +36,17 @@ from nemesis.episodes.program_schedule import (
 )
 from nemesis.episodes.schedule import EPISODES, Scope
 from nemesis.episodes.steps import VERBS
-from nemesis.fault_arguments import check_fault_word, check_word
+from nemesis.fault_arguments import check_word
 from nemesis.old_options import with_old_options
 from nemesis.package import Package
-from nemesis.upgrade import UpgradeNemesis
 
 INTERVALS_S = {"kill": 2.0, "power": 2.0, "pause": 2.0, "partition": 2.0, "upgrade": 1.0}
 """The pace of the default faults (`System.faults`): the mean seconds between two faults of each
 nemesis. Other nemeses keep their own pace; the option ``interval_s`` sets one for all.
 """
 _UNNAMED_S = {**INTERVALS_S, "disk": 4.0, "realtime": 4.0}
-"""The same where no nemesis is named: these two must leave time for the others."""
+"""The pace where no nemesis is named. Disks and wall clocks must leave time for the others."""
 
-_VERBS = {
-    **{name: name for name in ("kill", "power", "pause", "damage")},
-    "partition": "cut",
-    "disk": "arm-error",
-    "packet": "slow-links",
-    "realtime": "jump-clock",
-    "clock": "slow-clock",
-}
-"""Nemesis -> the verb of episodes that makes its kind of fault."""
 _HELPING = ("arm", "slow-disk", "hold-writes", "hold-message")
 """These verbs only time or delay something, so every system may have them."""
 
@@ -79,75 +61,72 @@ class SystemFaults(msgspec.Struct, frozen=True):
     strikes: dict[str, frozenset[str]]
 
 
-def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> SystemFaults:
-    """Return the faults of `scenario`, with the nemeses that end its run. Raises UserMistake."""
-    nodes, further = own_nodes(system, scenario.nodes), further_nodes(system)
-    hooks = changes_members(type(system))
-    names = check_faults(
-        scenario, system.versions, system.faults, hooks=hooks, own=nodes, further=further
-    )
+def system_faults(run: ResolvedRun, *ending: Nemesis) -> SystemFaults:
+    """Return the faults of `run`, with the nemeses that end it. Raises UserMistake."""
+    scenario, system, names = run.scenario, run.system, [*run.nemeses]
     if scenario.faults:
-        exact = exact_package(scenario, (*nodes, *further))
+        exact = exact_package(scenario, run.nodes)
         return SystemFaults(names, with_ending([exact], ending), {})
     own = {
-        "nodes": nodes,
+        "nodes": run.own_nodes,
         "versions": tuple(system.versions),
         "kinds": (*nemeses_in(system.faults), *names),
     }
     options = {"disk_paths": ("",), "disk_reboots": not scenario.nemesis, **scenario.options, **own}
     if EPISODES in names:
-        options["scope"], names = episode_scope(scenario, system), [EPISODES]
+        options["scope"], names = episode_scope(run), [EPISODES]
     named = () if scenario.kind and EPISODES in names else scenario.nemesis
-    if EPISODES in named and not further and not program_openings(options["scope"]):
+    if EPISODES in named and not run.service_nodes and not program_openings(options["scope"]):
         raise UserMistake(
             f"nemesis {EPISODES}: none can be made of these faults with so few nodes; "
             "add kill or power, or leave out episodes"
         )
     strikes = {name: strikes_of(name, options) for name in named if name in names}
     pace = INTERVALS_S if scenario.nemesis else _UNNAMED_S
-    packages = at_services(random_packages(names, options, pace), system, options, _VERBS)
+    packages = at_services(random_packages(names, options, pace), run, options)
     if "scope" in options and scenario.kind == EVERYDAY:
-        episodes = everyday_episodes(planned_entries(scenario, system), scenario.rate)
+        episodes = everyday_episodes(planned_entries(run), scenario.rate)
         packages = [msgspec.structs.replace(packages[0], generator=episodes)]
     package = with_ending(packages, ending, first=strikes)
     if "scope" in options:
-        closing = _closing(scenario, system, options["scope"])
+        closing = _closing(run, options["scope"])
         package = msgspec.structs.replace(package, closing=closing)
     return SystemFaults(names, package, strikes)
 
 
-def _closing(scenario: Scenario, system: System, scope: Scope) -> Generatorish:
+def _closing(run: ResolvedRun, scope: Scope) -> Generatorish:
     """Return the episodes that end a run."""
-    if scenario.kind == EVERYDAY:  # the other services have entries for their crashes
+    if run.scenario.kind == EVERYDAY:  # the other services have entries for their crashes
         return last_episode(scope)
-    crashes: Generatorish = last_episodes(system, scope, _VERBS)
-    if scenario.rules < EVERYDAY_RULES:
+    crashes: Generatorish = last_episodes(run.system, scope)
+    if not run.rules.awaits_work:
         return crashes
-    return [before_closing(scope, all_lead=scenario.drawn.all_lead), crashes]
+    return [before_closing(scope, all_lead=run.scenario.drawn.all_lead), crashes]
 
 
-def everyday_list(scenario: Scenario, system: System) -> list[Entry]:
+def everyday_list(run: ResolvedRun) -> list[Entry]:
     """Return the everyday faults of an application or a single server; a cluster has none."""
-    if not is_application(system) and len(all_nodes(system, scenario.nodes)) > 1:
+    system = run.system
+    if not is_application(system) and len(run.nodes) > 1:
         return []
-    own = episode_scope(scenario, system)
-    stated = {} if "settle_s" in system.options else scenario.options
-    scopes = [*further_scopes(system, own, _VERBS), own]
+    own = episode_scope(run)
+    stated = {} if "settle_s" in system.options else run.scenario.options
+    scopes = [*further_scopes(system, own), own]
     return list_for(system, scopes, stated.get("settle_s", system.settle_s))
 
 
-def planned_entries(scenario: Scenario, system: System) -> list[Entry]:
+def planned_entries(run: ResolvedRun) -> list[Entry]:
     """Return the entries of a seed. Raises UserMistake for one that it cannot have."""
-    possible = {entry.name: entry for entry in everyday_list(scenario, system)}
-    for name in scenario.drawn.entries:
-        check_word(f"drawn.entries in the world {scenario.world}:", name, possible)
-    return [possible[name] for name in scenario.drawn.entries]
+    possible = {entry.name: entry for entry in everyday_list(run)}
+    for name in run.scenario.drawn.entries:
+        check_word(f"drawn.entries in the world {run.scenario.world}:", name, possible)
+    return [possible[name] for name in run.scenario.drawn.entries]
 
 
 def awaits_work(scenario: Scenario) -> bool:
     """Return whether the episodes of a seed wait for the work that its promises leave behind."""
     has_promise = any(name == "jobs" or is_file(name) for name in workloads_in(scenario.workload))
-    return has_promise and bool(scenario.kind) and scenario.rules >= EVERYDAY_RULES
+    return has_promise and bool(scenario.kind) and scenario.rules.awaits_work
 
 
 def _of_episodes(scenario: Scenario, system: System) -> tuple[str, ...]:
@@ -174,19 +153,19 @@ def faults_left_out(
     )
     named = [name for name in scenario.nemesis if name != EPISODES]
     drawn = faults_with(named, _of_episodes(searched, system))
-    kinds = [name for name in faults_with([ALL_NEMESES]) if name in (*_VERBS, "clients")]
+    kinds = [name for name in faults_with([ALL_NEMESES]) if name in (*VERB_OF_NEMESIS, "clients")]
     return drawn, [name for name in kinds if name not in drawn]
 
 
-def episode_scope(scenario: Scenario, system: System) -> Scope:
+def episode_scope(run: ResolvedRun) -> Scope:
     """Return what episodes may do: what the nemeses do that are named beside them, or else the
     system's own.
     """
-    hooks, further = changes_members(type(system)), further_nodes(system)
-    able = abilities(scenario.nodes, world=scenario.world, hooks=hooks, further=further)
-    names = check_faults(scenario, system.versions, system.faults, hooks=hooks, further=further)
-    allowed = [name for name in names if name != EPISODES] or _of_episodes(scenario, system)
-    verbs = [verb for name, verb in _VERBS.items() if name in allowed]
+    scenario, system = run.scenario, run.system
+    hooks = changes_members(type(system))
+    able = abilities(scenario.nodes, world=scenario.world, hooks=hooks, further=run.service_nodes)
+    allowed = [name for name in run.nemeses if name != EPISODES] or _of_episodes(scenario, system)
+    verbs = [verb for name, verb in VERB_OF_NEMESIS.items() if name in allowed]
     verbs += ["stop", "remove"] if "kill" in allowed else []  # these end the node's process
     kind, drawn = type(system), scenario.drawn
     verbs += ["kill-process", "crash-at-next-message"] if drawn.kind == EVERYDAY else []
@@ -195,7 +174,7 @@ def episode_scope(scenario: Scenario, system: System) -> Scope:
     # A stored seed may be run again with a time limit beyond the budget of its search.
     end_s = max(drawn.budget_s, scenario.time_limit_s) if drawn.budget_s else 0
     scope = Scope(
-        nodes=own_nodes(system, scenario.nodes),
+        nodes=run.own_nodes,
         verbs=("resume", *(verb for verb in [*verbs, *_HELPING] if VERBS[verb].needs in able)),
         maintenance=tuple(system.maintenance),
         tells_leader=kind.leader is not System.leader,
@@ -208,79 +187,3 @@ def episode_scope(scenario: Scenario, system: System) -> Scope:
         end_ns=round(end_s * SECOND_NS),
     )
     return with_old_options(scope, scenario)
-
-
-def check_faults(
-    scenario: Scenario,
-    versions: Collection[str] = (),
-    usual: Collection[str] = System.faults,
-    *,
-    hooks: bool = False,
-    own: Sequence[str] = (),
-    further: Collection[str] = (),
-) -> list[str]:
-    """Return the random faults of `scenario`, for a system with these `versions`: `usual` unless
-    the scenario names some. `own` and `further` are its nodes and those of further services.
-
-    Raises UserMistake if the system cannot have one.
-    """
-    able = abilities(scenario.nodes, len(versions), scenario.world, hooks=hooks, further=further)
-    if scenario.faults:
-        for fault in scenario.faults:
-            if (version := fault.value.get("version")) and fault.f in UpgradeNemesis.fs:
-                check_word(f"{fault.f}: version", version, versions)
-        nodes = (*(own or node_names(scenario.nodes)), *further)
-        lacking = sorted(exact_package(scenario, nodes).needs - able)
-        if lacking == ["member-hooks"]:
-            raise UnsupportedByWorld(
-                f"the step remove needs three nodes, a system with remove_member, and another "
-                f"world than ssh; {scenario.system} lacks one of these"
-            )
-        if lacking:
-            needs = listed_needs(lacking).replace("moments", "a simulation (--world sim)")
-            raise UnsupportedByWorld(
-                f"{scenario.system} cannot have these faults in the world {scenario.world}: "
-                f"they need {needs}"
-            )
-        return []
-    about = {"nodes": node_names(scenario.nodes), "scope": Scope(nodes=(), verbs=())}
-    possible = possible_nemeses(able, about, without=REFERENCE_ONLY)
-    if not scenario.nemesis:
-        usual = nemeses_in(usual)
-        for name in usual:
-            check_fault_word("faults of the system:", name, NEMESES)
-        mixed = {"upgrade"} if FIRST_VERSIONS in scenario.options else set()
-        return [name for name in usual if name in possible and name not in mixed]
-    named = [name for name in expand_groups(scenario.nemesis, possible) if name != NO_NEMESIS]
-    for name in named:
-        if name not in possible:
-            reason = _why_not(sorted(NEMESES[name](about).needs - able), scenario)
-            raise UnsupportedByWorld(
-                f"nemesis {fault_name(name)}: {reason}; {scenario.system} with {scenario.nodes} "
-                f"{'node' if scenario.nodes == 1 else 'nodes'} can have: {listed_faults(possible)}"
-            )
-    for name in named if EPISODES in scenario.nemesis else ():
-        if name in scenario.nemesis and name not in (EPISODES, *_VERBS):
-            raise UserMistake(
-                f"nemesis {fault_name(name)}: episodes cannot be made of it; "
-                f"they can of: {listed_faults(_VERBS)}"
-            )
-    return named
-
-
-def _why_not(lacking: list[str], scenario: Scenario) -> str:
-    """Return why a nemesis cannot run, for which these abilities are `lacking`."""
-    reason = f"it needs {listed_needs(lacking)}" if lacking else "it is for the reference cluster"
-    if scenario.nodes == 1 and {"cut", "link-faults"} & set(lacking):
-        reason = "it needs two nodes or more"
-    if {"clock-rate", "moments"} & set(lacking):
-        reason = "it needs a simulation (--world sim)"
-    if "file-faults" in lacking:
-        reason = f"it needs another world than {scenario.world}"
-    if "minority" in lacking:
-        reason = "it needs three nodes or more"
-    if "realtime" in lacking:
-        reason = "it needs an x86-64 processor"
-    if VERSIONS in lacking:
-        reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
-    return reason

@@ -13,23 +13,28 @@ import msgspec
 from cluster.effects import EFFECTS
 from cluster.trace import Event
 from cluster.worlds.errors import SystemMistake
+from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.system.programs import noted_commands
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
 from cluster.worlds.time_spent import TimeSpent
 from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_cut
+from commands.campaign.run.places import make_hosts
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
+from commands.campaign.systems.options import name_rule
 from commands.campaign.systems.plan import SystemPlan, plan_system
+from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import naming_the_port
 from commands.campaign.systems.stack_notes import RESTART_PORTS, UNCHECKED
+from commands.campaign.systems.versions import first_versions
 from harness.checkers.run.cut_off import Wait
 from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
-from harness.scenario import EVERYDAY_RULES, READ_BACK_RULES, STORY_RULES, TRIAL, Scenario
+from harness.scenario import TRIAL
 from harness.store import RunFolder
 from workloads import antithesis
 
@@ -64,13 +69,32 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     wait: Wait | None = None
     """If it was cut off: the nodes that the world was waiting for."""
     overdue: str = ""
-    """And the acknowledged work that was not done."""
+    """If it was cut off: the acknowledged work that was not done."""
     spent_ms: dict[str, int] = {}
     """In real time: see `cluster.worlds.time_spent.SPENT`."""
 
 
+def real_world(
+    run: ResolvedRun, path: Path, reach: SshAccess | None = None, opened: str = ""
+) -> SystemWorld:
+    """Return the world of `run` in real time. Its nodes list what they open in `opened`."""
+    scenario = run.scenario
+    options = {"name_rule": name_rule(scenario), "zeros": scenario.zeros, "seed": scenario.seed}
+    if opened:
+        options["opened"] = opened
+    return SystemWorld(
+        run.system,
+        run.nodes,
+        hosts=make_hosts(scenario, run.system, path, reach, **options),
+        folder=path,
+        name=scenario.world,
+        first_versions=first_versions(run.system, scenario),
+        rules=run.rules,
+    )
+
+
 def observe(
-    scenario: Scenario,
+    run: ResolvedRun,
     make_world: Callable[[], SystemWorld],
     folder: RunFolder,
     tape: Tape,
@@ -84,6 +108,7 @@ def observe(
     until it has ended. A run that is cut off returns what it has seen; without `methods` if its
     nodes had not started.
     """
+    scenario = run.scenario
     methods: set[str] = set()
     is_cut_off, wait, is_up = False, None, False
 
@@ -92,15 +117,12 @@ def observe(
         if may_be_cut():
             world.spawn(_watch_the_time(world))
         try:
-            world.has_silent_power_losses = scenario.rules >= EVERYDAY_RULES
             await world.up()
             methods.update(await _client_methods(world))
             is_up = True
-            plan = plan_system(
-                scenario, tape, world.system, methods, world.first_start_ns, signals=world.signals
-            )
+            plan = plan_system(run, tape, methods, world.first_start_ns, signals=world.signals)
             planned(plan)
-            await _carry_out(plan, world, journal, folder=folder, tape=tape, beside=beside)
+            await _carry_out(run, plan, world, journal, folder=folder, tape=tape, beside=beside)
         finally:
             wait = _wait_of(world) if is_up else Wait("the first start", world.now_ns())
             await world.down()
@@ -109,8 +131,6 @@ def observe(
         journal = Journal(file, time.monotonic_ns)
         try:
             world = make_world()
-            world.awaits_unmasked_lines = scenario.rules >= STORY_RULES
-            world.asks_for_backtraces = scenario.rules >= EVERYDAY_RULES
             world.run(main())
         except OutOfTime:
             is_cut_off = True
@@ -140,11 +160,13 @@ def observe(
 
 
 def _overdue_work(world: SystemWorld) -> str:
-    signals = world.signals
-    return "; ".join(filter(None, (one.overdue(signals.standstill_ns) for one in signals.backlogs)))
+    least_ns = world.settings.standstill_ns
+    overdue = (backlog.overdue(least_ns) for backlog in world.signals.backlogs)
+    return "; ".join(filter(None, overdue))
 
 
 async def _carry_out(
+    run: ResolvedRun,
     plan: SystemPlan,
     world: SystemWorld,
     journal: Journal,
@@ -157,22 +179,20 @@ async def _carry_out(
     scenario = plan.scenario
     has_commands = scenario.workload == antithesis.TEST_COMMANDS
     goes_on = not has_commands or await antithesis.begin(plan.test, world, journal)
-    watches_effects = scenario.rules >= READ_BACK_RULES
-    if watches_effects:
+    if run.rules.reads_back:
         await world.effects.begin()
     folder.begin()
-    world.exit_rules = RulesOfRun(world.system, scenario)
-    world.begin()
+    world.begin(plan.settings, RulesOfRun(run))
     if not goes_on:
         return
-    _end_early_if_it_fails(plan, world, journal)
+    _end_early_if_it_fails(run, plan, world, journal)
     if not scenario.simulated:
         world.signals.spent = TimeSpent(world.now_ns)
     watching = asyncio.create_task(beside(world)) if beside is not None else None
     await interpret(plan.test, world, journal, tape.stream("generator"))
     if watching is not None:
         await watching
-    if watches_effects:
+    if run.rules.reads_back:
         await world.effects.end(world.trace(), world.start_ns, world.now_ns())
 
 
@@ -191,7 +211,9 @@ def _without_file(journal: Journal) -> Journal:
     return kept
 
 
-def _end_early_if_it_fails(plan: SystemPlan, world: SystemWorld, journal: Journal) -> None:
+def _end_early_if_it_fails(
+    run: ResolvedRun, plan: SystemPlan, world: SystemWorld, journal: Journal
+) -> None:
     """Watch a seed of a search, and its replay in simulation. Listed faults are all carried out."""
     scenario = plan.scenario
     is_watched = scenario.drawn.ends_early if scenario.simulated else may_be_cut()
@@ -200,7 +222,7 @@ def _end_early_if_it_fails(plan: SystemPlan, world: SystemWorld, journal: Journa
 
         # Computing takes no time in a simulation.
         cpu_ns = (lambda: 0) if scenario.simulated else time.thread_time_ns
-        accepted = acceptance_of(world.system, scenario)
+        accepted = acceptance_of(run)
         world.spawn(
             watch_for_failure(plan.test, world, journal, world.signals, cpu_ns, acceptance=accepted)
         )

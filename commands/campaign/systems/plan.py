@@ -1,4 +1,4 @@
-"""Plan the run of a system: its options, and the load of a scenario with the system's client."""
+"""Plan the run of a system: the load of its client, its faults and its checkers."""
 
 from __future__ import annotations
 
@@ -6,30 +6,26 @@ from collections import ChainMap
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import cycle, islice
-from typing import Annotated, Any
+from typing import Any
 
 import msgspec
 
 from cluster.node_names import service_of
 from cluster.systems.compose.antithesis import templates_of
 from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import all_nodes, client_nodes, kind_of, methods_at, stores_of
-from cluster.systems.shipped import Shipped
+from cluster.systems.services import client_nodes, kind_of, methods_at, stores_of
 from cluster.systems.system import System
-from cluster.worlds.disks.mounted.power_disk import NameRule
-from cluster.worlds.hosts.docker.compose_host import without_volumes
 from cluster.worlds.linux.machine_speed import processor_slowness
+from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Tape
-from commands.campaign.project.extensions import is_file
-from commands.campaign.project.systems import name_of, with_options
 from commands.campaign.run.images import IMAGE_OPTIONS
-from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
 from commands.campaign.run.shared_plan import Planned, make_test
 from commands.campaign.systems.faults import awaits_work, system_faults
-from commands.campaign.systems.joint_scenarios import PROMISE, option_types, with_workloads
+from commands.campaign.systems.joint_scenarios import PROMISE, with_workloads
+from commands.campaign.systems.options import BURST, OF_RUNS
+from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import all_may_exit, excusing_exits, with_port_advice
-from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions
 from harness.checkers.checker import Checker
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.late_jobs import LateJobs
@@ -39,9 +35,6 @@ from harness.checkers.run.unused_disks import UnusedDisks
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.checkers.run.wrong_answers import WrongAnswers
 from harness.errors import UserMistake
-from harness.fault_names import (
-    fault_name,
-)
 from harness.generator import NOTHING, SECOND_NS, Generator, sleep
 from harness.history.joint import JOINABLE
 from harness.history.stores import StoreThreads
@@ -53,24 +46,14 @@ from harness.runner.timeouts import (
     recovery_limits,
 )
 from harness.scenario import (
-    CONCURRENCY_MAX,
-    EVERYDAY_RULES,
-    FIRST_RULES,
-    NEWEST_RULES,
     NO_NEMESIS,
-    PROFILE,
-    SECONDS_MAX,
-    STORY_RULES,
     TRIAL,
-    WORKLOAD_RULES,
     Scenario,
     workloads_in,
 )
 from nemesis.episodes.steps import EPISODE
-from nemesis.old_options import OLD_OPTIONS
 from nemesis.ready import ReadyNemesis
 from workloads.antithesis import TEST_COMMANDS
-from workloads.catalogue import WORKLOADS
 from workloads.command_order import listed_load
 from workloads.exact import EXACT, exact_load
 from workloads.joint import Part, joined, threads_each
@@ -89,16 +72,10 @@ from workloads.promise.definition import Definition
 from workloads.promise.rules import longest_wait_ns
 from workloads.stores import StoreLoad, side_by_side
 
-BURST = "burst"
-"""The option for how many operations begin at once. They contend also at a low rate."""
-
 READERS_SLOWER = 3
 """The readers of a joint run pause up to so many times as long in a simulation or a search, where
 the processor time of each operation is taken from other seeds.
 """
-
-NAME_RULE = "names"
-"""The option for how disks keep file names, see `PowerDisk`."""
 
 LAST_READS_SHARE = 4
 """How long the last reads may take, in time limits for each node: a client that can only read
@@ -111,25 +88,11 @@ FINAL_OPERATIONS_MAX = 16
 AFTER_LEASE_NS = 3 * SECOND_NS
 """How long a seed waits for work to go on after its lease has ended."""
 
-_Timeout = Annotated[float, msgspec.Meta(gt=0, le=SECONDS_MAX)]
-TIMES: dict[str, Any] = {
-    **dict.fromkeys(
-        ("timeout_s", "final_timeout_s", "ready_timeout_s", "recovery_timeout_s"), _Timeout
-    ),
-    "failover_timeout_s": _Timeout,
-    "settle_s": Annotated[float, msgspec.Meta(ge=0, le=SECONDS_MAX)],
-    "value_bytes": Annotated[int, msgspec.Meta(ge=0, le=1_000_000)],
-    "slow": bool,
-}
-"""Attributes of a system that an option changes for one run, with their types."""
-
-OPTIONS = ("interval_s", PROFILE, EXACT)
-"""Options of the cluster that other systems have as well."""
-
 
 class SystemPlan(Planned, frozen=True, kw_only=True):
     """The plan of a run. `aside` are the checkers that need the trace of the reference cluster."""
 
+    settings: RunSettings
     promise: str
     aside: tuple[str, ...]
     stores: tuple[StoreThreads, ...] = ()
@@ -149,95 +112,58 @@ class _Load(msgspec.Struct, frozen=True, kw_only=True):
     of_stores: dict[StoreThreads, _Load] = {}
     """If the system has several stores: the load of each."""
     nodes: tuple[str, ...] = ()
-    """And then the node of each thread."""
+    """If the system has several stores: the node of each thread."""
 
     @property
     def promise(self) -> str:
         """The promises in words."""
         if self.of_stores:
             loads = self.of_stores.items()
-            return "; ".join(f"{store.name}: {one.promise}" for store, one in loads if one.promise)
+            return "; ".join(
+                f"{store.name}: {load.promise}" for store, load in loads if load.promise
+            )
         if len(self.promises) == 1:
             return "".join(self.promises.values())
         return ", ".join(f"{name} {promise}".strip() for name, promise in self.promises.items())
 
 
-def system_with_options(kind: type[System], scenario: Scenario) -> System:
-    """Return the system of `scenario` with its options. Raises UserMistake."""
-    own = {name: value for name, value in scenario.options.items() if name in kind.options}
-    rest = {name: value for name, value in scenario.options.items() if name not in kind.options}
-    for name in rest:
-        if name in CLUSTER_OPTIONS and name not in (*OPTIONS, *TIMES):
-            raise UserMistake(f"option {name} is for the reference cluster, not for systems")
-        if name in IMAGE_OPTIONS and scenario.world != "docker":
-            raise UserMistake(f"option {name} needs --world docker")
-    allowed = {
-        **option_types(scenario.workload),
-        BURST: Annotated[int, msgspec.Meta(ge=1, le=CONCURRENCY_MAX)],
-        NAME_RULE: NameRule,
-        **OLD_OPTIONS,
-        **dict.fromkeys(IMAGE_OPTIONS if scenario.world == "docker" else (), str),
-        **TIMES,
-        VERSIONS: Any,
-        FIRST_VERSIONS: Any,
-        WORKLOAD_RULES: Annotated[int, msgspec.Meta(ge=FIRST_RULES, le=NEWEST_RULES)],
-        **dict.fromkeys(kind.options, Any),
-    }
-    shared = {name: CLUSTER_OPTIONS[name] for name in OPTIONS}
-    words = f"{scenario.workload} on {name_of(kind)}"
-    check_options(rest, words, allowed, shared=shared, in_file=is_file(scenario.workload))
-    system = with_options(kind, own)
-    for name in TIMES.keys() & rest.keys():
-        setattr(system, name, rest[name])
-    system._probes_login = scenario.rules >= STORY_RULES  # noqa: SLF001 - not for users
-    if isinstance(system, Shipped):
-        system.meets_zeros = scenario.zeros
-    containers = containers_of(system) if scenario.world == "docker" else {}
-    if containers and without_volumes(containers) == [*containers]:
-        # Power losses would be kills, and would make every run unknown.
-        others = [name for name in system.faults if fault_name(name) != "power"]
-        system.faults = others or system.faults
-    set_versions(system, scenario)
-    return system
-
-
 def plan_system(
-    scenario: Scenario,
+    run: ResolvedRun,
     tape: Tape,
-    system: System,
     methods: Collection[str],
     first_start_ns: int = 0,
     *,
     signals: RunSignals | None = None,
 ) -> SystemPlan:
-    """Return the plan of `scenario` for a system whose client has `methods`, and whose first start
-    took `first_start_ns`. Raises UserMistake.
+    """Return the plan of `run` for a client that has `methods`, after a first start that took
+    `first_start_ns`. Raises UserMistake.
     """
+    scenario, system = run.scenario, run.system
     limits = recovery_limits(system, first_start_ns)
     final_ns = final_timeout_ns(system, scenario.time_limit_s)
     timeouts = ClientTimeouts(round(system.timeout_s * SECOND_NS), final_ns)
-    clients = msgspec.structs.replace(_clients(scenario, system, methods, limits), signals=signals)
-    make_load = partial(_load, tape=tape, system=system, timeouts=timeouts, limits=limits)
+    clients = _clients(run, methods, limits, signals)
+    make_load = partial(_load, run=run, tape=tape, timeouts=timeouts, limits=limits)
     asked = client_nodes(system, scenario.nodes)
     burst = (BURST not in system.options and scenario.options.get(BURST)) or scenario.drawn.burst
     has_commands = scenario.workload == TEST_COMMANDS
     if has_commands:
-        load = _command_load(scenario, tape, system, timeouts, limits)
+        load = _command_load(run, tape, timeouts, limits)
     elif len(stores_of(system)) > 1:
         load = _load_of_stores(scenario, system, clients, make_load, burst)
     else:
-        names = workloads_in(scenario.workload)
-        load = _load_at(asked, names, scenario, clients, make_load=make_load, burst=burst)
+        load = _load_at(
+            asked, [*run.workloads], scenario, clients, make_load=make_load, burst=burst
+        )
     workload = msgspec.structs.replace(load.workload, burst=burst)
+    settings = _settings(scenario, load, clients, limits)
 
     def end_load(is_lost: bool) -> None:  # noqa: FBT001 - see `ReadyNemesis`
         # A search has other seeds to spend its time on.
-        is_hopeless = is_lost or _would_only_wait(signals)
+        is_hopeless = is_lost or (settings.is_drawn and _would_only_wait(signals))
         timeouts.end_load(hopeless=is_hopeless and bool(scenario.kind))
 
-    faults = system_faults(scenario, system, ReadyNemesis(end_load))
-    if signals:
-        _prepare_signals(signals, scenario, load, clients, limits)
+    faults = system_faults(run, ReadyNemesis(end_load))
     package = faults.package
     if scenario.kind == TRIAL:
         package = msgspec.structs.replace(package, outlasts=True)
@@ -247,7 +173,7 @@ def plan_system(
         scenario,
         msgspec.structs.replace(workload, checkers=_checkers(scenario, system, load)),
         package,
-        nodes=all_nodes(system, scenario.nodes),
+        nodes=run.nodes,
         strikes=faults.strikes,
         clocks=WallClocks(
             jump_needed=len(faults.names) <= 1 and not faults.package.outlasts, readable=False
@@ -266,36 +192,36 @@ def plan_system(
         scenario=scenario,
         test=test,
         drawn=drawn,
+        settings=settings,
         promise=load.promise,
         aside=load.aside,
         stores=(*load.of_stores,),
     )
 
 
-def _prepare_signals(
-    signals: RunSignals, scenario: Scenario, load: _Load, clients: Clients, limits: RecoveryLimits
-) -> None:
-    signals.rules = clients.rules
-    signals.has_earlier_replies = clients.rules < EVERYDAY_RULES
-    signals.lasting_exits = scenario.drawn.lasting_exits
-    signals.messages_tried = scenario.drawn.messages_tried
+def _settings(
+    scenario: Scenario, load: _Load, clients: Clients, limits: RecoveryLimits
+) -> RunSettings:
     has_drawn_faults = bool(scenario.kind) and not scenario.faults
-    signals.is_drawn = has_drawn_faults and clients.rules >= EVERYDAY_RULES
-    signals.standstill_ns = max(limits.serve_ns, clients.settle_ns)
+    standstill_ns = max(limits.serve_ns, clients.settle_ns)
     if has_drawn_faults:
         # Too short a wait only ends the faults early: the ending waits for the whole timeout.
-        lease_ns = clients.settle_ns or limits.serve_ns // 3
-        signals.standstill_ns = lease_ns + AFTER_LEASE_NS
-    if clients.read_back and _is_calm_between_episodes(scenario, load):
-        signals.recovery_ns = max(limits.rejoin_ns, clients.settle_ns if load.stated else 0)
-        signals.has_jobs = "jobs" in load.stated and not awaits_work(scenario)
+        standstill_ns = (clients.settle_ns or limits.serve_ns // 3) + AFTER_LEASE_NS
+    must_serve = clients.rules.reads_back and _is_calm_between_episodes(scenario, load)
+    recovery_ns = max(limits.rejoin_ns, clients.settle_ns if load.stated else 0)
+    return RunSettings(
+        is_drawn=has_drawn_faults and clients.rules.cuts_waits_short,
+        standstill_ns=standstill_ns,
+        recovery_ns=recovery_ns if must_serve else 0,
+        has_jobs=must_serve and "jobs" in load.stated and not awaits_work(scenario),
+        lasting_exits=scenario.drawn.lasting_exits,
+        messages_tried=scenario.drawn.messages_tried,
+    )
 
 
 def _would_only_wait(signals: RunSignals | None) -> bool:
     """Return whether a seed has failed already, and has an ending with long waits."""
-    if signals is None or not signals.is_drawn:
-        return False
-    return signals.has_failed and (signals.is_stuck or bool(signals.backlogs))
+    return bool(signals and signals.has_failed and (signals.is_stuck or signals.backlogs))
 
 
 def _checkers(scenario: Scenario, system: System, load: _Load) -> tuple[Checker, ...]:
@@ -309,23 +235,24 @@ def _checkers(scenario: Scenario, system: System, load: _Load) -> tuple[Checker,
 
 
 def _clients(
-    scenario: Scenario, system: System, methods: Collection[str], limits: RecoveryLimits
+    run: ResolvedRun, methods: Collection[str], limits: RecoveryLimits, signals: RunSignals | None
 ) -> Clients:
-    settle_ns = round(system.settle_s * SECOND_NS)
+    settle_ns = round(run.system.settle_s * SECOND_NS)
     return Clients(
         methods=frozenset(methods),
-        threads=scenario.concurrency,
-        key_bytes=system.value_bytes,
+        threads=run.scenario.concurrency,
+        key_bytes=run.system.value_bytes,
         agree_ns=limits.rejoin_ns + settle_ns,
         settle_ns=settle_ns,
-        is_joint=len(workloads_in(scenario.workload)) > 1,
-        rules=scenario.rules,
+        is_joint=len(run.workloads) > 1,
+        rules=run.rules,
+        signals=signals,
     )
 
 
 def _pause_ns(load: _Load, clients: Clients) -> int:
     """Return how long the run waits between the faults and the final operations."""
-    if not clients.read_back:  # a stronger promise leaves no time to agree
+    if not clients.rules.reads_back:  # a stronger promise leaves no time to agree
         return clients.settle_ns if "durable" in load.promises.values() else 0
     # Built-in workloads poll instead. Nothing tells when the answer of another one has settled.
     return clients.settle_ns if load.promises.keys() - {*JOINABLE, *load.stated} else 0
@@ -343,7 +270,7 @@ def _is_calm_between_episodes(scenario: Scenario, load: _Load) -> bool:
 
 def all_methods(workload: str) -> frozenset[str]:
     """Return the methods of a client that can do everything that `workload` asks for."""
-    variants = [one for name in workloads_in(workload) for one in ON_SYSTEMS.get(name, ())]
+    variants = [variant for name in workloads_in(workload) for variant in ON_SYSTEMS.get(name, ())]
     return frozenset(method for variant in variants for method in variant.methods)
 
 
@@ -378,7 +305,7 @@ def _load_of_stores(
         own_threads = StoreThreads(store, range(len(asked), len(asked) + load.threads), threads)
         parts.append(StoreLoad(own_threads, stores[store], load.workload))
         asked += islice(cycle(stores[store]), load.threads)
-    of_nodes = [one.name for one in node_checkers(RecoveryLimits(0, 0), may_exit=False)]
+    of_nodes = [checker.name for checker in node_checkers(RecoveryLimits(0, 0), may_exit=False)]
     drawn = ChainMap(*(load.drawn for load in loads.values()))
     return _Load(
         workload=side_by_side(parts, burst, [*of_nodes, WrongAnswers.name]),
@@ -417,22 +344,22 @@ def _load(
     clients: Clients,
     *,
     nodes: Sequence[str],
+    run: ResolvedRun,
     tape: Tape,
-    system: System,
     timeouts: ClientTimeouts,
     limits: RecoveryLimits,
 ) -> _Load:
-    """Return the load of a scenario with one workload. Raises UserMistake."""
+    """Return the load of `scenario`, which has one workload of `run`. Raises UserMistake."""
+    system, entry = run.system, run.workloads[scenario.workload]
     variant = variant_for(scenario.workload, clients.methods)
-    if scenario.options.get(WORKLOAD_RULES) == FIRST_RULES:
+    if not run.rules.has_strict_workloads:
         variant = msgspec.structs.replace(variant, **variant.first_rules)
-    options = _options(scenario, tape, variant, system, nodes)
+    options = _options(scenario, tape, variant, run, nodes)
     promises = {**system.promises}
     if stores_of(system):
         promises = getattr(kind_of(system, service_of(nodes[0])), "promises", promises)
     promise = options.pop(PROMISE, promises.get(scenario.workload, variant.promise))
     asked = len(nodes)
-    entry = WORKLOADS[scenario.workload]
     workload, aside = on_system(
         entry.make_for_system(options),
         variant,
@@ -446,11 +373,15 @@ def _load(
     )
     threads = scenario.concurrency + (0 if workload.readers is NOTHING else asked)
     definition = definition_in(workload.checkers)
-    reads_at_each_node = definition or (clients.read_back and variant.checker)
+    reads_at_each_node = definition or (clients.rules.reads_back and variant.checker)
     return _Load(
         workload=workload,
         threads=max(threads, asked) if reads_at_each_node else threads,
-        drawn={name: value for name, value in options.items() if name != "nodes"},
+        drawn={
+            name: value
+            for name, value in options.items()
+            if name != "nodes" and (name in entry.options or not clients.is_joint)
+        },
         promises={scenario.workload: promise},
         aside=(*entry.aside, *aside),
         may_fail=variant.may_fail,
@@ -459,15 +390,16 @@ def _load(
 
 
 def _command_load(
-    scenario: Scenario, tape: Tape, system: System, timeouts: ClientTimeouts, limits: RecoveryLimits
+    run: ResolvedRun, tape: Tape, timeouts: ClientTimeouts, limits: RecoveryLimits
 ) -> _Load:
     """Return the load of test commands. Raises UserMistake."""
-    entry, threads = WORKLOADS[TEST_COMMANDS], scenario.concurrency
+    scenario, system = run.scenario, run.system
+    entry, threads = run.workloads[TEST_COMMANDS], scenario.concurrency
     given = {"templates": templates_of(system), "timeouts": timeouts, "threads": threads}
     drawn = entry.swarm(tape.stream("plan"), {**scenario.options, **given})
     is_calm = scenario.nemesis == [NO_NEMESIS] and not scenario.faults
     workload = entry.make(drawn | given | {"is_calm": is_calm})
-    of_nodes = node_checkers(limits, may_exit=all_may_exit(system), rules=scenario.rules)
+    of_nodes = node_checkers(limits, may_exit=all_may_exit(system), rules=run.rules)
     checkers = (*workload.checkers, *of_nodes)
     workload = msgspec.structs.replace(workload, checkers=checkers)
     return _Load(workload=workload, threads=threads + 1, drawn=drawn, promises={}, aside=())
@@ -484,7 +416,7 @@ def _joint_load(
 ) -> _Load:
     """Return the load of several workloads at so many `nodes`. Raises UserMistake."""
     # The first workload compares the nodes, which a promise cannot.
-    names = sorted(names, key=lambda one: one == "jobs" or one not in JOINABLE)
+    names = sorted(names, key=lambda name: name == "jobs" or name not in JOINABLE)
     period = threads_each(scenario.concurrency, nodes)
     slower = min(len(names), READERS_SLOWER) if scenario.simulated or scenario.drawn.kind else 1
     parts: list[Part] = []
@@ -501,8 +433,7 @@ def _joint_load(
         stated |= load.stated
         workload = msgspec.structs.replace(load.workload, name=name)
         parts.append(Part(workload=workload, threads=threads, may_fail=load.may_fail))
-        options = WORKLOADS[name].options
-        drawn |= {f"{name}.{key}": value for key, value in load.drawn.items() if key in options}
+        drawn |= {f"{name}.{key}": value for key, value in load.drawn.items()}
         promises |= load.promises
         aside |= dict.fromkeys(load.aside)
     return _Load(
@@ -558,37 +489,28 @@ def _overtime_ns(
     # A promise polls before its last write, waits for late effects, and polls again.
     patience_ns = rejoin_ns + round(system.settle_s * SECOND_NS)
     waits_ns += sum(
-        2 * longest_wait_ns(one, patience_ns) + rejoin_ns for one in load.stated.values()
+        2 * longest_wait_ns(promise, patience_ns) + rejoin_ns for promise in load.stated.values()
     )
-    if scenario.rules >= EVERYDAY_RULES:  # it waits once more after a relapse
+    if scenario.rules.has_thorough_promises:  # it waits once more after a relapse
         waits_ns += len(load.stated) * patience_ns
     slower = 1 if scenario.simulated else processor_slowness()
     return slower * (OVERTIME_NS + waits_ns) + round((reads_s + system.settle_s) * SECOND_NS)
 
 
 def _options(
-    scenario: Scenario, tape: Tape, variant: OnSystem, system: System, nodes: Sequence[str]
+    scenario: Scenario, tape: Tape, variant: OnSystem, run: ResolvedRun, nodes: Sequence[str]
 ) -> dict[str, Any]:
     """Return the options of the workload, drawn where the scenario has none."""
-    given = {name: value for name, value in scenario.options.items() if name not in system.options}
+    of_system = run.system.options
+    given = {name: value for name, value in scenario.options.items() if name not in of_system}
     for name, value in variant.fixed.items():
         if given.get(name, value) != value:
             needed = ", ".join(variant.methods)
             raise UserMistake(f"option {name} must be {value} for a client that has only {needed}")
-    drawn = WORKLOADS[scenario.workload].swarm(tape.stream("plan"), {**given, "nodes": nodes})
+    drawn = run.workloads[scenario.workload].swarm(tape.stream("plan"), {**given, "nodes": nodes})
     least = {
         name: max(drawn[name], value) for name, value in variant.least.items() if name not in given
     }
-    others = {
-        BURST,
-        NAME_RULE,
-        *OLD_OPTIONS,
-        EXACT,
-        VERSIONS,
-        FIRST_VERSIONS,
-        WORKLOAD_RULES,
-        *IMAGE_OPTIONS,
-        *TIMES,
-    }
+    others = {*OF_RUNS, *IMAGE_OPTIONS, EXACT}
     options = {**drawn, **least, **variant.fixed}
     return {name: value for name, value in options.items() if name not in others}

@@ -18,7 +18,8 @@ from cluster.systems.system import System
 from cluster.worlds.hosts.simulator.moved_folders import Move
 from cluster.worlds.hosts.simulator.prepared import Archive
 from cluster.worlds.hosts.simulator.server import Ending
-from commands.campaign.project.systems import load_system_of
+from commands.campaign.systems.options import system_with_options
+from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
 from harness.scenario import Scenario, dump_scenario
 
@@ -31,15 +32,15 @@ _lock = threading.Lock()
 class Preparation:
     """What the commands of `System.prepare` have left, in a file without a name."""
 
-    def __init__(self, scenario: Scenario, simulate: Callable[..., Ending]) -> None:
+    def __init__(self, run: ResolvedRun, simulate: Callable[..., Ending]) -> None:
         descriptor, name = tempfile.mkstemp()
         os.unlink(name)  # noqa: PTH108 - it is a string
         weakref.finalize(self, os.close, descriptor)
         file = f"/proc/{os.getpid()}/fd/{descriptor}"
-        self._ending = simulate(scenario, archive=Archive(file))
+        self._ending = simulate(run, archive=Archive(file))
         self._cpu_s = self._ending.cpu_s
         self.archive = Archive(file, self._ending.kept)
-        self._used = [scenario.system, *self._ending.executed, *self._ending.opened]
+        self._used = [run.scenario.system, *self._ending.executed, *self._ending.opened]
         self._versions = _versions_of(self._used)
 
     def is_current(self) -> bool:
@@ -55,14 +56,14 @@ class Preparation:
 
 
 def preparation_of(
-    scenario: Scenario, simulate: Callable[..., Ending], moves: tuple[Move, ...]
+    run: ResolvedRun, simulate: Callable[..., Ending], moves: tuple[Move, ...]
 ) -> Preparation | None:
-    """Return the preparation for `scenario`; None if its system has none. `simulate` gets a
-    scenario and fields of `Simulation`.
+    """Return the preparation for `run`; None if its system has none. `simulate` gets a
+    run and fields of `Simulation`.
 
     A failed one keeps nothing, so the run itself meets the failure and reports it.
     """
-    kind = load_system_of(scenario)
+    scenario, kind = run.scenario, type(run.system)
     description = getattr(kind, "description", None)
     if kind.prepare is System.prepare or not getattr(description, "prepare", True):
         return None
@@ -73,7 +74,11 @@ def preparation_of(
     key = f"{os.getpid()} {os.getenv('PATH')} {moves} {dump_scenario(plain)}"
     with _lock:
         found = _kept.pop(key, None)
-        _kept[key] = found if found and found.is_current() else Preparation(plain, simulate)
+        if not (found and found.is_current()):
+            # It has the newest rules, under which the file of an old run may mean another class.
+            system = system_with_options(kind, plain) if run.rules.reads_stacks else None
+            found = Preparation(resolve(plain, system), simulate)
+        _kept[key] = found
         if len(_kept) > _KEPT_MAX:
             del _kept[next(iter(_kept))]
         return _kept[key]

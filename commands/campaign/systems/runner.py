@@ -25,7 +25,6 @@ import msgspec
 from cluster.masking.mask import Secrets
 from cluster.systems.compose.deployment import Deployment, containers_of
 from cluster.systems.compose.loading import use_only
-from cluster.systems.services import all_nodes
 from cluster.worlds.hosts.simulator.fixed_world import RUN
 from cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
 from cluster.worlds.hosts.simulator.server import serve
@@ -33,11 +32,11 @@ from cluster.worlds.hosts.simulator.world import SimulatedWorld
 from cluster.worlds.linux.abi import CUT_SIGNAL
 from cluster.worlds.tape import Tape
 from commands.campaign.project.extensions import add_project, installed_in, reload
-from commands.campaign.project.systems import load_system_of
 from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.observation import Observed, observe
-from commands.campaign.systems.plan import SystemPlan, system_with_options
+from commands.campaign.systems.plan import SystemPlan
+from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.services import naming_the_port
 from commands.campaign.systems.versions import first_versions
 from harness.errors import HarnessError, SystemFailed
@@ -87,9 +86,8 @@ def _observe(task: Task) -> Observed:
     add_project(task.project)
     reload(*task.files)
     use_only(task.deployment)
-    scenario = task.scenario
-    system = system_with_options(load_system_of(scenario), scenario)
-    nodes = all_nodes(system, scenario.nodes)
+    run = resolve(task.scenario)
+    scenario, system, nodes = run.scenario, run.system, run.nodes
     world = SimulatedWorld(
         system,
         nodes,
@@ -97,6 +95,7 @@ def _observe(task: Task) -> Observed:
         folder=Path(RUN),
         name=scenario.world,
         first_versions=first_versions(system, scenario),
+        rules=run.rules,
     )
     world.given_secrets = task.secrets
 
@@ -121,7 +120,7 @@ def _observe(task: Task) -> Observed:
 
     signal.signal(CUT_SIGNAL, cut_off)
     tape = Tape(scenario.seed, task.recorded)
-    return observe(scenario, lambda: world, RunFolder(Path(RUN)), tape, planned=planned)
+    return observe(run, lambda: world, RunFolder(Path(RUN)), tape, planned=planned)
 
 
 if __name__ == "__main__":

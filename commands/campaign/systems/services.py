@@ -24,13 +24,15 @@ from cluster.systems.services import (
 )
 from cluster.systems.system import Service, System
 from cluster.worlds.errors import WorldFailed
+from commands.campaign.systems.fault_choice import VERB_OF_NEMESIS
+from commands.campaign.systems.resolved_run import ResolvedRun
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.stats import Stats
 from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.checkers.traits import traits_of
 from harness.errors import UserMistake
-from harness.scenario import EVERYDAY_RULES, WORKLOAD_RULES, FaultEntry, Scenario
+from harness.scenario import FaultEntry, Scenario
 from nemesis.catalogue import NEMESES, nemeses_in
 from nemesis.episodes.program_schedule import last_episode, program_episodes
 from nemesis.episodes.schedule import EPISODES, Scope
@@ -92,22 +94,18 @@ def _aims(fault: FaultEntry) -> Iterator[tuple[str, str, str]]:
 
 def at_services(
     packages: Sequence[Package],
-    system: System,
+    run: ResolvedRun,
     options: Mapping[str, Any],
-    verbs: Mapping[str, str],
 ) -> list[Package]:
-    """Return random `packages`, which were made with `options` for the own nodes, for all services.
-
-    `verbs` has for a nemesis the verb of episodes that makes its kind of fault.
-    """
-    found = []
+    """Spread random `packages`, made with `options` for the own nodes, over all services."""
+    system, found = run.system, []
     for package in packages:
         if package.name == EPISODES and "scope" in options:
-            scopes = [options["scope"], *further_scopes(system, options["scope"], verbs)]
-            further = [program_episodes(one) for one in scopes[1:]]
-            is_old = options.get(WORKLOAD_RULES, EVERYDAY_RULES) < EVERYDAY_RULES
-            shares = [_old_share(system, one) for one in scopes if one.at_messages and is_old]
-            schedule = one_of([one.generator for one in (package, *further)], shares)
+            scopes = [options["scope"], *further_scopes(system, options["scope"])]
+            further = [program_episodes(scope) for scope in scopes[1:]]
+            is_old = not run.rules.hits_services_equally
+            shares = [_old_share(system, scope) for scope in scopes if scope.at_messages and is_old]
+            schedule = one_of([part.generator for part in (package, *further)], shares)
             found.append(msgspec.structs.replace(package, generator=schedule))
         else:
             hit = [
@@ -120,16 +118,16 @@ def at_services(
 
 
 def _old_share(system: System, scope: Scope) -> int:
-    """Return the share of a service in the crashes at messages, before `EVERYDAY_RULES`."""
+    """Return the share of a service in the crashes at messages, under earlier rules."""
     kind = kind_of(system, service_of(scope.nodes[0]))
     if issubclass(kind, Dependency):
         return 1
     return 2 if has_client(kind) else 4
 
 
-def last_episodes(system: System, own: Scope, verbs: Mapping[str, str]) -> Any:
+def last_episodes(system: System, own: Scope) -> Any:
     """Return the episodes that end a run: the nodes of each service crash, the own ones last."""
-    further = [last for one in further_scopes(system, own, verbs) if (last := last_episode(one))]
+    further = [last for scope in further_scopes(system, own) if (last := last_episode(scope))]
     return [*further, last_episode(own)] if further else last_episode(own)
 
 
@@ -139,10 +137,10 @@ def _may_hit(nemesis: str, kind: type[Service]) -> bool:
     return kind.faults is None or nemesis in nemeses_in(kind.faults)
 
 
-def further_scopes(system: System, own: Scope, verbs: Mapping[str, str]) -> Iterator[Scope]:
+def further_scopes(system: System, own: Scope) -> Iterator[Scope]:
     """Yield what episodes may do to each further service that may have faults."""
     for name, kind in services_of(system).items():
-        spared = {verb for nemesis, verb in verbs.items() if not _may_hit(nemesis, kind)}
+        spared = {verb for nemesis, verb in VERB_OF_NEMESIS.items() if not _may_hit(nemesis, kind)}
         spared |= {"stop"} if "kill" in spared else set()
         if kind.faults is None or kind.faults:
             yield msgspec.structs.replace(
@@ -182,7 +180,10 @@ def excusing_exits(checkers: Sequence[Checker], system: System, own: int) -> tup
     steady = [node for node in nodes if not may_exit[service_of(node)]]
     if len(steady) == len(nodes):
         return tuple(checkers)
-    return tuple(_ForSomeNodes(one, steady) if _checks_exits(one) else one for one in checkers)
+    return tuple(
+        _ForSomeNodes(checker, steady) if _checks_exits(checker) else checker
+        for checker in checkers
+    )
 
 
 def _checks_exits(checker: Checker) -> bool:
@@ -211,4 +212,6 @@ def naming_the_port(system: System) -> Iterator[None]:
 def with_port_advice(checkers: Sequence[Checker], system: System) -> list[Checker]:
     """Return `checkers` with `_port_advice`, for a client that connects only at its first call."""
     advice = _port_advice(system)
-    return [one.advising(advice) if isinstance(one, Stats) else one for one in checkers]
+    return [
+        checker.advising(advice) if isinstance(checker, Stats) else checker for checker in checkers
+    ]

@@ -19,7 +19,7 @@ import msgspec
 from cluster.masking.mask import Secrets
 from cluster.systems.compose.deployment import containers_of, deployment_in
 from cluster.systems.secrets_around import secrets_in_simulation, secrets_of_system
-from cluster.systems.services import all_nodes
+from cluster.systems.system import System
 from cluster.worlds.activity import ACTIVITY
 from cluster.worlds.disks.mounted.backing import Losable
 from cluster.worlds.errors import WorldMissing
@@ -47,7 +47,7 @@ from commands.campaign.project.files import hash_of
 from commands.campaign.project.keeping import Used
 from commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
 from commands.campaign.project.moves import as_now, folders_seen
-from commands.campaign.project.systems import absolute_paths, is_file, load_system_of
+from commands.campaign.project.systems import absolute_paths, is_file
 from commands.campaign.run.cutting_off import cut_time_s
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.process_note import client_crash
@@ -56,10 +56,12 @@ from commands.campaign.run.stages import START, report_simulated, report_stage
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems import runner
 from commands.campaign.systems.crash_stacks import StackTaker
-from commands.campaign.systems.execution import judge_system, name_rule, store_scenario, try_system
+from commands.campaign.systems.execution import judge_system, store_scenario, try_system
 from commands.campaign.systems.observation import OF_EARLY_CHECKS, Observed
-from commands.campaign.systems.plan import all_methods, plan_system, system_with_options
+from commands.campaign.systems.options import name_rule
+from commands.campaign.systems.plan import all_methods, plan_system
 from commands.campaign.systems.preparation import preparation_of
+from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.checkers.run.assertions import Assertions
@@ -68,7 +70,7 @@ from harness.checkers.traits import Traits
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
 from harness.history.journal import Journal
-from harness.scenario import STORY_RULES, Scenario, dump_scenario
+from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
 from harness.user_imports import importable_beside
 
@@ -100,7 +102,7 @@ def _real_time_instead() -> str:
 
 
 def run_simulator(
-    scenario: Scenario,
+    run: ResolvedRun,
     recorded: Recorded = None,
     interrupt: Callable[[], None] | None = None,
     *,
@@ -108,17 +110,20 @@ def run_simulator(
     moves: tuple[Move, ...] = (),
     **wanted: Any,
 ) -> Ending:
-    """Simulate `scenario`; `wanted` are fields of `Simulation`, or `at_crash` of `simulate`.
+    """Simulate `run`; `wanted` are fields of `Simulation`, or `at_crash` of `simulate`.
     Raises UserMistake and RunFailed.
     """
-    if is_file(scenario.system):  # nodes see one name of its folder, however the user wrote it
-        file = Path(scenario.system)
-        scenario = msgspec.structs.replace(scenario, system=str(file.parent.resolve() / file.name))
-    run = partial(_simulate, interrupt=interrupt, moves=moves, modules=_modules_for(scenario))
+    scenario, file = run.scenario, Path(run.scenario.system)
+    real = str(file.parent.resolve() / file.name)
+    if is_file(scenario.system) and real != scenario.system:
+        # Nodes see one name of its folder, however the user wrote it.
+        scenario = msgspec.structs.replace(scenario, system=real)
+        run = resolve(scenario)
+    once = partial(_simulate, interrupt=interrupt, moves=moves, modules=_modules_for(scenario))
     with offering_another_world(scenario, try_system):
-        prepared = preparation_of(scenario, partial(run, recorded=None, load=False), moves)
+        prepared = preparation_of(run, partial(once, recorded=None, load=False), moves)
         archive = prepared.archive if prepared else None
-        ending = run(scenario, recorded, load=load, archive=archive, **wanted)
+        ending = once(run, recorded, load=load, archive=archive, **wanted)
     if ending.crash is not None:
         raise client_crash(scenario.system, *ending.crash)
     if prepared is not None:
@@ -139,7 +144,7 @@ def _modules_for(scenario: Scenario) -> str:
 
 
 def _simulate(
-    scenario: Scenario,
+    run: ResolvedRun,
     recorded: Recorded,
     interrupt: Callable[[], None] | None,
     *,
@@ -154,18 +159,17 @@ def _simulate(
     def ask(command: Sequence[str]) -> str:
         return versions.setdefault(" ".join(command), _version(tuple(command), os.getenv("PATH")))
 
-    system = system_with_options(load_system_of(scenario), scenario)
+    scenario, system = run.scenario, run.system
     program_versions(system, ask)
     service_versions(system, lambda command, _service: ask(command))
     deployment = deployment_in(system)
     moves = () if deployment else moves  # containers see no path of this machine
     with world_errors():
         images = images_for(containers_of(system))
-    masks_files = scenario.rules >= STORY_RULES
     mask = secrets_of_system(system).mask()
     task = runner.Task(
         deployment=deployment,
-        secrets=secrets_in_simulation(system) if masks_files else Secrets(),
+        secrets=secrets_in_simulation(system) if run.rules.masks_all_secrets else Secrets(),
         scenario=scenario,
         recorded=recorded or {},
         load=load,
@@ -185,10 +189,10 @@ def _simulate(
     if is_file(scenario.system):
         named.append(Path(scenario.system).read_text(errors="replace"))
         files.append(scenario.system)
-    named += [str(one) for file in files for one in importable_beside(Path(file))]
+    named += [str(module) for file in files for module in importable_beside(Path(file))]
     simulation = Simulation(
         task=pickle.dumps(_in_old_project(task, moves)),
-        nodes=all_nodes(system, scenario.nodes),
+        nodes=run.nodes,
         seed=scenario.seed,
         name_rule=name_rule(scenario),
         zeros=scenario.zeros,
@@ -204,7 +208,7 @@ def _simulate(
 
 def _in_old_project(task: runner.Task, moves: Sequence[Move]) -> runner.Task:
     """Return `task` with the paths that the project had in the run which is replayed."""
-    move = next((one for one in moves if one.is_project), None)
+    move = next((move for move in moves if move.is_project), None)
     if move is None:
         return task
     as_then = partial(renamed, folders={move.now: move.then})
@@ -240,19 +244,22 @@ def simulate_system(
     with_stacks: bool = False,
     loses_only: tuple[Losable, ...] | None = None,
     moves: tuple[Move, ...] = (),
+    system: System | None = None,
 ) -> Finished:
     """Simulate `scenario` and judge the run; `folder` gets its files. Raises UserMistake and
     RunFailed.
 
     A failure is run `twice` if asked; if the second run differs, it stays one, with a finding about
     that. The second run takes the stacks at armed crashes, and so does a run `with_stacks`.
+    For `system` see `resolve`.
     """
     taker, began_ns = StackTaker(), time.time_ns()
     if folder is not None:
         scenario = store_scenario(scenario, folder)
     path = str(folder.path) if folder else ""
+    run = resolve(scenario, system)
     ending = run_simulator(
-        scenario,
+        run,
         recorded,
         interrupt,
         folder=path,
@@ -264,17 +271,16 @@ def simulate_system(
     observed = _left_by(ending, folder) if ending.result is None else _observed(ending.result)
     if folder is not None:
         folder.begin()
-    system = system_with_options(load_system_of(scenario), scenario)
     tape = Tape(scenario.seed, recorded)
     methods = observed.methods or all_methods(scenario.workload)
-    plan = plan_system(scenario, tape, system, methods, observed.first_start_ns)
+    plan = plan_system(run, tape, methods, observed.first_start_ns)
     if ending.obstacle:
         checkers = (_Obstacle(ending), Assertions())
         test = msgspec.structs.replace(plan.test, checkers=checkers, stimuli={})
         plan = msgspec.structs.replace(plan, test=test)
     digest = blake2b(ending.fingerprint.encode(), digest_size=16)
     digest.update(msgspec.json.encode(observed.journal.operations if ending.result else ()))
-    finished = judge_system(plan, system, observed, digest.hexdigest())
+    finished = judge_system(run, plan, observed, digest.hexdigest())
     environment = finished.results.environment | _environment(scenario, ending)
     results = finished.results.replace(
         environment=environment, events=ending.calls, folders=folders_seen(moves)
@@ -286,9 +292,9 @@ def simulate_system(
     if folder is not None and results.valid is True:
         (folder.path / ACTIVITY).unlink(missing_ok=True)  # only a finding has a diagram
     is_repeated = twice and results.valid is False
-    again = run_simulator(scenario, at_crash=taker.take) if is_repeated else ending
+    again = run_simulator(run, at_crash=taker.take) if is_repeated else ending
     if again.fingerprint != ending.fingerprint:
-        what = f"a second run of this seed was not the same; {first_difference(scenario)}"
+        what = f"a second run of this seed was not the same; {first_difference(run)}"
         results.evidence.append(finding(_Obstacle.name, "stimulus", what))
     elif with_stacks or is_repeated:
         finished = msgspec.structs.replace(finished, stacks=taker.stacks)
@@ -327,15 +333,15 @@ def _left_by(ending: Ending, folder: RunFolder | None) -> Observed:
 
 
 def client_methods(
-    scenario: Scenario, folder: RunFolder, interrupt: Callable[[], None]
+    run: ResolvedRun, folder: RunFolder, interrupt: Callable[[], None]
 ) -> frozenset[str]:
-    """Start the system of `scenario` and return the names that its client has. Raises UserMistake
+    """Start the system of `run` and return the names that its client has. Raises UserMistake
     and RunFailed.
     """
-    ending = run_simulator(scenario, None, interrupt, load=False, folder=str(folder.path))
+    ending = run_simulator(run, None, interrupt, load=False, folder=str(folder.path))
     if ending.result is None:
         raise UserMistake(
-            f"{scenario.system} cannot be simulated: {ending.obstacle}; {_real_time_instead()}"
+            f"{run.scenario.system} cannot be simulated: {ending.obstacle}; {_real_time_instead()}"
             + (
                 f"\n{blame(ending.refused, ending.ignored)}"
                 if ending.refused or ending.ignored
@@ -356,11 +362,11 @@ def _observed(result: bytes) -> Observed:
     return observed
 
 
-def first_difference(scenario: Scenario) -> str:
-    """Simulate `scenario` twice, and say which system call is the first that differs."""
+def first_difference(run: ResolvedRun) -> str:
+    """Simulate `run` twice, and say which system call is the first that differs."""
     with tempfile.TemporaryFile("w+") as first, tempfile.TemporaryFile("w+") as second:
         for file in (first, second):
-            run_simulator(scenario, calls=f"/proc/{os.getpid()}/fd/{file.fileno()}")
+            run_simulator(run, calls=f"/proc/{os.getpid()}/fd/{file.fileno()}")
         found = first_different_call(first, second) or "two more runs made the same system calls"
     return "; ".join(filter(None, [found, why_runs_may_differ()]))
 

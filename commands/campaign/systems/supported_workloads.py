@@ -13,20 +13,19 @@ from pathlib import Path
 import msgspec
 
 from cluster.systems.compose.antithesis import templates_of
-from cluster.systems.services import all_nodes
 from cluster.systems.system import System
 from cluster.worlds.errors import SystemMistake
-from cluster.worlds.system.world import SystemWorld
 from commands.campaign.project.extensions import register_named
-from commands.campaign.project.systems import load_system_of, with_options
+from commands.campaign.project.systems import with_options
 from commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from commands.campaign.run.evidence import keeping_evidence
-from commands.campaign.run.places import make_hosts
 from commands.campaign.run.stages import StageTimes, listening
 from commands.campaign.run.unfinished import store_unfinished
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.execution import check_system, store_scenario
 from commands.campaign.systems.known_client import known_methods
+from commands.campaign.systems.observation import real_world
+from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.services import naming_the_port
 from harness.errors import RunFailed, SystemFailed, UserMistake
 from harness.history.joint import JOINABLE
@@ -58,12 +57,11 @@ class ProbeTooSlow(RunFailed):
         self.summary = summary
 
 
-def supported_workloads(scenario: Scenario, probe: Probe) -> list[str]:
-    """Return the workloads for the system of `scenario`. Raises UserMistake if there is none.
+def supported_workloads(scenario: Scenario, kind: type[System], probe: Probe) -> list[str]:
+    """Return the workloads of `kind`, the system of `scenario`. Raises UserMistake for none.
 
     If only a real client can tell, the system is started once. Raises RunFailed and ProbeTooSlow.
     """
-    kind = load_system_of(scenario)
     own = {name: value for name, value in scenario.options.items() if name in kind.options}
     system = with_options(kind, own)
     named = register_named(kind, scenario.system)
@@ -76,7 +74,7 @@ def supported_workloads(scenario: Scenario, probe: Probe) -> list[str]:
             nodes=scenario.nodes,
             options=own,
         )
-        methods = _probed(plain, system, probe)
+        methods = _probed(plain, probe)
     workloads = [TEST_COMMANDS] if templates_of(system) else []
     workloads += [*named, *_beside(named, system, methods)]
     if not workloads:
@@ -102,7 +100,7 @@ def _beside(named: Sequence[str], system: System, methods: Collection[str]) -> I
                 yield workload
 
 
-def _probed(scenario: Scenario, system: System, probe: Probe) -> frozenset[str]:
+def _probed(scenario: Scenario, probe: Probe) -> frozenset[str]:
     (check_system if scenario.simulated else probe.prepare)(scenario)
     name, times = folder_name(f"start-{Path(scenario.system).stem}"), StageTimes()
     ask = _in_simulation if scenario.simulated else _in_real_time
@@ -112,7 +110,7 @@ def _probed(scenario: Scenario, system: System, probe: Probe) -> frozenset[str]:
         keeping_evidence(folder),
     ):
         try:
-            methods = ask(store_scenario(scenario, folder), system, folder, probe.until)
+            methods = ask(resolve(store_scenario(scenario, folder)), folder, probe.until)
         except OutOfTime:
             folder.begin()
             late = store_unfinished(scenario, folder, times.words(time.time()))
@@ -122,17 +120,14 @@ def _probed(scenario: Scenario, system: System, probe: Probe) -> frozenset[str]:
     raise ProbeTooSlow(late)
 
 
-def _in_simulation(
-    scenario: Scenario, _system: System, folder: RunFolder, until: float
-) -> frozenset[str]:
+def _in_simulation(run: ResolvedRun, folder: RunFolder, until: float) -> frozenset[str]:
     from commands.campaign.systems.simulation import client_methods  # noqa: PLC0415 - needs Linux
 
-    return client_methods(scenario, folder, partial(give_up_at, until))
+    return client_methods(run, folder, partial(give_up_at, until))
 
 
-def _in_real_time(
-    scenario: Scenario, system: System, folder: RunFolder, until: float
-) -> frozenset[str]:
+def _in_real_time(run: ResolvedRun, folder: RunFolder, until: float) -> frozenset[str]:
+    scenario = run.scenario
     methods: set[str] = set()
 
     async def ask() -> None:
@@ -150,14 +145,7 @@ def _in_real_time(
             await world.down()
 
     with world_errors(f"{scenario.system} cannot run here: "):
-        hosts = make_hosts(scenario, system, folder.path, None)
-        world = SystemWorld(
-            system,
-            all_nodes(system, scenario.nodes),
-            hosts=hosts,
-            folder=folder.path,
-            name=scenario.world,
-        )
+        world = real_world(run, folder.path)
         try:
             world.run(ask())
         except SystemMistake as mistake:

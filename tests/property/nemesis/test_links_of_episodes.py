@@ -12,9 +12,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.worlds.run_signals import RunSignals
+from cluster.rules import NEWEST, Rules
 from cluster.worlds.tape import Stream
-from harness.scenario import NEWEST_RULES, OUTAGE_RULES
 from nemesis.episodes.faults import Faults
 from nemesis.episodes.program_schedule import draw_program_episode, possible_openings
 from nemesis.episodes.schedule import Scope
@@ -27,7 +26,7 @@ class World:
     capabilities = frozenset({"logs"})
 
     def __init__(self, nodes, rules):
-        self.nodes, self.signals = nodes, RunSignals(rules=rules)
+        self.nodes, self.rules = nodes, Rules(rules)
         self.links = set()
 
     def running(self, _node):
@@ -46,7 +45,7 @@ class World:
         pass
 
 
-async def first_wrong_step(steps, nodes, rules=NEWEST_RULES):
+async def first_wrong_step(steps, nodes, rules=NEWEST):
     world = World(nodes, rules)
     faults = Faults(world)
     await faults.begin(nodes, 0)
@@ -84,9 +83,7 @@ def test_the_links_are_what_the_steps_of_any_episode_say(size, seed):
         assert asyncio.run(first_wrong_step(steps, scope.nodes)) is None, steps
 
 
-@pytest.mark.parametrize(
-    ("rules", "wrong"), [(NEWEST_RULES, None), (OUTAGE_RULES, "restore majority")]
-)
+@pytest.mark.parametrize(("rules", "wrong"), [(NEWEST, None), (4, "restore majority")])
 def test_a_restored_node_leaves_those_with_which_it_was_cut_off(rules, wrong):
     """Under the rules of stored runs it stays with them, which the model notices."""
     steps = ["kill follower", "cut others", "restore majority"]

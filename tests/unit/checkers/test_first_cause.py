@@ -19,10 +19,10 @@ from harness.checkers.reference import meanings
 from harness.checkers.reference.first_cause import explain_findings
 from harness.checkers.signature import Cause
 from harness.checkers.traits import Traits
-from harness.records.cause_families import signs_of
 from harness.records.failure_cause import fails_for, signatures_of
 from harness.records.night_causes import Memory, after_night
 from harness.records.night_evidence import Observation, SeenCause
+from harness.records.signs import signs_of
 from harness.scenario import Scenario
 from harness.verdict import judge, results
 

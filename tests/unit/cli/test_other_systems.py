@@ -28,8 +28,9 @@ for module, names in {
         if hasattr(module, name):
             delattr(module, name)
 if __name__ == "__main__":
-    from commands.cli import main, run
-    run.SEEDS = run.MAIN_JOB_SEEDS = 20
+    from commands.campaign.search import choices
+    from commands.cli import main
+    choices.RUN_SEEDS = choices.MAIN_JOB_SEEDS = 20
     sys.exit(main())
 """
 

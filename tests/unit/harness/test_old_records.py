@@ -14,7 +14,6 @@ from harness.records.night_progress import Done, Outcome, RunLine
 from harness.records.old_crash_causes import is_same_failure
 from harness.records.old_nights import observations_from_journal
 from harness.run_result import RunResult, Summary
-from harness.scenario import FIRST_RULES
 
 
 @pytest.mark.parametrize(("cause", "valid"), [("set: lost", False), ("set: unknown", "unknown")])
@@ -37,8 +36,8 @@ def test_a_group_of_today_is_not_changed():
 @pytest.mark.parametrize(
     ("stored", "rules"),
     [
-        ({"promise": "durable"}, FIRST_RULES),
-        ({"disk_rule": "ext4"}, FIRST_RULES),
+        ({"promise": "durable"}, 1),
+        ({"disk_rule": "ext4"}, 1),
         ({"disk_rule": "ext4", "workload_rules": 2}, 2),
         ({}, 0),
     ],

@@ -3,7 +3,7 @@
 import pytest
 
 from commands.campaign.subjects.known_names import known
-from commands.campaign.systems.faults import check_faults
+from commands.campaign.systems.fault_choice import check_faults
 from harness.fault_names import STORED, shown_step, stored_nemeses, stored_step, stored_word
 from harness.history.operation import Operation
 from harness.scenario import Scenario, ScenarioError, dump_scenario, load_scenario, with_fault_names

@@ -16,6 +16,7 @@ from cluster.worlds.system.node import started
 from cluster.worlds.tape import Stream
 from commands.campaign.search.planner import MIXED, fresh_attempt
 from commands.campaign.systems.faults import episode_scope, faults_left_out, system_faults
+from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.went_through import left_out
 from harness.checkers.checker import Run
 from harness.checkers.run.rejoin import Rejoin, broken_at
@@ -70,7 +71,7 @@ def test_the_options_of_stored_seeds_keep_their_episodes(options, first) -> None
     """They also keep their end."""
     stored = etcd(nemesis=["episodes"], options={"episodes_end_s": 12.0, **options})
 
-    scope = episode_scope(stored, Etcd())
+    scope = episode_scope(resolve(stored, Etcd()))
 
     assert (scope.first, scope.end_ns) == (first, 12 * 10**9)
 
@@ -78,7 +79,7 @@ def test_the_options_of_stored_seeds_keep_their_episodes(options, first) -> None
 def begun_at(episode_s: int, **fields: Any) -> list[int]:
     """Return the seconds at which the episodes of a run of 10 s begin if each takes `episode_s`."""
     scenario = etcd(nemesis=["episodes"], time_limit_s=10.0, **fields)
-    package = system_faults(scenario, Etcd()).package
+    package = system_faults(resolve(scenario, Etcd())).package
     schedule, seconds = package.generator, []
     while (now_s := episode_s * len(seconds)) < package.overrun * scenario.time_limit_s:
         context = msgspec.structs.replace(new_context(1, Draws()), time_ns=now_s * 10**9)
@@ -103,7 +104,9 @@ def test_only_the_planned_episodes_of_old_options_begin_after_the_time_limit() -
 def test_a_misspelt_kind_of_episode_is_refused() -> None:
     """It would be left out in silence."""
     with pytest.raises(UserMistake, match=r"drawn\.episodes: .*elections"):
-        episode_scope(etcd(nemesis=["episodes"], drawn=Drawn(episodes=("election",))), Etcd())
+        episode_scope(
+            resolve(etcd(nemesis=["episodes"], drawn=Drawn(episodes=("election",))), Etcd())
+        )
 
 
 def test_a_crash_comes_in_each_maintenance_operation() -> None:
@@ -158,11 +161,13 @@ def test_only_searches_of_a_shipped_system_draw_what_its_vendor_also_promises() 
         pass
 
     def needs(system: Etcd, **options: Any) -> frozenset[str]:
-        return system_faults(etcd(nemesis=["episodes"], options=options), system).package.needs
+        return system_faults(
+            resolve(etcd(nemesis=["episodes"], options=options), system)
+        ).package.needs
 
     assert "realtime" in needs(Etcd(), profile="episodes")
     assert "realtime" not in needs(Etcd()) | needs(Own(), profile="episodes")
-    assert {"disk", "realtime"}.isdisjoint(system_faults(etcd(), Etcd()).names)
+    assert {"disk", "realtime"}.isdisjoint(system_faults(resolve(etcd(), Etcd())).names)
     assert faults_left_out(etcd(nemesis=["all"]), Own())[1] == []
 
 

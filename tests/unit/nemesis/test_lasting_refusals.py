@@ -7,6 +7,7 @@ import pytest
 from tiny_world import TinyWorld
 
 from cluster.requests import LOCK_IS_HELD, MISMATCH, TOKEN_REFUSED
+from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.run_signals import RunSignals
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
@@ -22,7 +23,7 @@ class World:
 
     def __init__(self, later_outcomes):
         self.signals = RunSignals()
-        self.signals.recovery_ns = 2 * SECOND_NS
+        self.settings = RunSettings(recovery_ns=2 * SECOND_NS)
         self.refusals = Refusals()
         self._now_ns = 0
         self._outcomes = [*later_outcomes]
@@ -114,7 +115,7 @@ def test_a_kind_of_a_promise_that_only_fails_stops_the_faults(outcome, stopped):
 def test_a_stuck_kind_of_a_shipped_workload_stops_the_faults(f, error, waited_s):
     """An answer costs no wait, and a kind that nobody tries only a short one."""
     refusals, world = Refusals(by_operation=True), World([])
-    world.signals.standstill_ns = SECOND_NS
+    world.settings = RunSettings(recovery_ns=2 * SECOND_NS, standstill_ns=SECOND_NS)
     for kind in ("invoke", "ok"):
         refusals.see(Operation(time_ns=0, type=kind, f=f))
     refusals.count_from(0)

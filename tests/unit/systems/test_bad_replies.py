@@ -36,6 +36,7 @@ from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.tape import Tape
 from commands.campaign.project.systems import load_system
 from commands.campaign.systems.plan import all_methods, plan_system
+from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.checker import Run
 from harness.history.operation import Operation
 from harness.scenario import Scenario
@@ -287,7 +288,9 @@ def test_a_mistyped_name_is_no_bad_reply() -> None:
 def test_a_bad_reply_is_a_finding_of_every_workload(workload, f, value) -> None:
     """It names the node and shows the reply."""
     scenario = Scenario(workload=workload, system="redis", world="local", nodes=1)
-    test = plan_system(scenario, Tape(0), load_system("redis")(), all_methods(workload)).test
+    test = plan_system(
+        resolve(scenario, load_system("redis")()), Tape(0), all_methods(workload)
+    ).test
     connection = SimpleNamespace(invoke=AsyncMock(return_value=unknown(BAD_REPLY, JUNK)))
 
     async def main() -> Operation:

@@ -20,7 +20,9 @@ from cluster.worlds.assertion_writes import Write
 from cluster.worlds.images.command_files import command_files
 from cluster.worlds.system.assertions import complete_setup
 from cluster.worlds.tape import Tape
-from commands.campaign.systems.plan import plan_system, system_with_options
+from commands.campaign.systems.options import system_with_options
+from commands.campaign.systems.plan import plan_system
+from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.checker import Run
 from harness.errors import UserMistake
 from harness.history.faults import healing_position
@@ -109,7 +111,7 @@ def run(script, seed=0, faults=(PAUSE,), **options):
         options=options,
     )
     tape, journal, world = Tape(seed), Journal(), World(script)
-    test = plan_system(scenario, tape, system, ()).test
+    test = plan_system(resolve(scenario, system), tape, ()).test
     test = replace(test, nemesis=NotesFaults(test.nemesis))
 
     async def main():

@@ -15,8 +15,9 @@ from cluster.trace import Stopped
 from cluster.worlds.tape import Tape
 from commands.campaign.systems.exit_rules import RulesOfRun, needs_of
 from commands.campaign.systems.plan import plan_system
+from commands.campaign.systems.resolved_run import resolve
 from harness.errors import UserMistake
-from harness.scenario import EVERYDAY_RULES, WORKLOAD_RULES, Scenario
+from harness.scenario import WORKLOAD_RULES, Scenario
 
 REDIS = {"image": "redis:7", "x-reprise": {"protocol": "redis"}}
 SQL = {"image": "postgres:16", "x-reprise": {"protocol": "postgresql"}}
@@ -138,7 +139,7 @@ def test_each_store_runs_what_its_client_supports_under_its_own_promise():
 
     def plan(workload):
         scenario = Scenario(workload=workload, system="stack", world="local", nodes=1)
-        return plan_system(scenario, Tape(0), system, methods)
+        return plan_system(resolve(scenario, system), Tape(0), methods)
 
     assert plan("register").promise == "redis: durable; postgresql: linearizable"
     assert {*plan("append").test.client_nodes} == {"db"}
@@ -190,8 +191,8 @@ def test_only_an_exit_that_docker_follows_with_a_start_is_excused(
 
     def excuses(rules, **more):
         scenario = Scenario(workload="set", nodes=1, options={WORKLOAD_RULES: rules})
-        return RulesOfRun(system, scenario).may_excuse(trace[-1], "", trace, **more)
+        return RulesOfRun(resolve(scenario, system)).may_excuse(trace[-1], "", trace, **more)
 
-    assert excuses(EVERYDAY_RULES) is is_excused
-    assert excuses(EVERYDAY_RULES - 1)
-    assert excuses(EVERYDAY_RULES, was_struck=True)
+    assert excuses(6) is is_excused
+    assert excuses(5)
+    assert excuses(6, was_struck=True)

@@ -6,6 +6,7 @@ from tiny_world import TinyWorld
 
 from cluster.systems.system import Fail
 from cluster.trace import Fault, Stopped
+from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.run_signals import RunSignals
 from harness.checkers.checker import Run
 from harness.checkers.objects.further_rules import set_at_each_node
@@ -319,7 +320,8 @@ def test_a_refusal_that_the_search_has_confirmed_is_not_waited_for_again(known, 
 
     class Exiting(TinyWorld):
         nodes, first_start_ns = ("n1", "n2"), 0
-        signals = RunSignals(lasting_exits=(known,))
+        signals = RunSignals()
+        settings = RunSettings(lasting_exits=(known,))
 
         def trace(self):
             ending = {"node": "n1", "cause": "error", "exit_code": 1}

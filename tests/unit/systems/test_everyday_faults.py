@@ -15,6 +15,7 @@ from commands.campaign.search.run_record import AttemptResult, RunRecord
 from commands.campaign.search.verdict import Demands, everyday_table, judge_search
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.faults import everyday_list
+from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.checker import Run
 from harness.checkers.run.episode_facts import EpisodeFacts
 from harness.errors import UserMistake
@@ -151,7 +152,7 @@ def test_entries_end_with_a_wait_for_work_and_strike_busy_and_idle_services():
     """A pause outlasts the settle_s that the user gave."""
     seed = planner(options={"settle_s": 9}).next_attempt().scenario
     drawn = {}
-    for entry in everyday_list(seed, subject_of(OUTBOX).searching.system(seed)):
+    for entry in everyday_list(resolve(seed, subject_of(OUTBOX).searching.system(seed))):
         for number in range(12):
             steps = draw_entry(entry, entry.target.scope.nodes[0], 20, Stream("entry", number))
             check_steps({"steps": steps}, ("n1", "db-1", "relay-1"))

@@ -22,7 +22,9 @@ from commands.campaign.search.planner import SearchMode, fresh_attempt
 from commands.campaign.seeds.seed_plan import Place, in_turns, plan_seed
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.faults import check_faults, episode_scope, system_faults
+from commands.campaign.systems.fault_choice import check_faults
+from commands.campaign.systems.faults import episode_scope, system_faults
+from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.went_through import went_through
 from harness.errors import UserMistake
 from harness.scenario import Scenario, dump_scenario
@@ -130,7 +132,7 @@ def test_an_episode_is_completed_as_far_as_the_budget_allows(left_s, end_s) -> N
     """One with slow failovers takes longer than its seed."""
     [drawn] = seeds("etcd", 1, left_s=left_s)
 
-    assert episode_scope(drawn, Etcd()).end_ns == end_s * 10**9
+    assert episode_scope(resolve(drawn, Etcd())).end_ns == end_s * 10**9
 
 
 def test_seeds_draw_the_sizes_and_safe_settings_of_the_system() -> None:
@@ -174,7 +176,7 @@ def test_episodes_that_could_do_nothing_are_refused() -> None:
     [scenario] = seeds("redis", 1, nemesis=["episodes", "pause"])
 
     with pytest.raises(UserMistake, match="nemesis episodes: none can be made of these faults"):
-        system_faults(scenario, Redis())
+        system_faults(resolve(scenario, Redis()))
 
 
 def test_names_that_a_system_uses_for_itself_stay_its_own() -> None:

@@ -13,6 +13,7 @@ from commands.campaign.project.systems import load_system
 from commands.campaign.reference.plan import make_plan
 from commands.campaign.systems import faults
 from commands.campaign.systems.plan import plan_system
+from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.checker import Checker, Run
 from harness.scenario import Scenario
 from nemesis.catalogue import NEMESES
@@ -29,7 +30,9 @@ def clock_checkers(system: str, *nemeses: str) -> list[Checker]:
     if system == "reprise":
         test = make_plan(scenario, Tape(0)).test
     else:
-        test = plan_system(scenario, Tape(0), load_system(system)(), {"add", "elements"}).test
+        test = plan_system(
+            resolve(scenario, load_system(system)()), Tape(0), {"add", "elements"}
+        ).test
     return [checker for checker in test.checkers if checker.name == "clocks"]
 
 
@@ -69,7 +72,7 @@ def test_the_default_faults_of_a_system_have_their_pace_in_one_table(
     monkeypatch.setitem(NEMESES, "kill", lambda options: given.append(options) or kill(options))
     scenario = Scenario(workload="set", system="redis", world="local", nodes=1, options=options)
 
-    faults.system_faults(scenario, load_system("redis")())
+    faults.system_faults(resolve(scenario, load_system("redis")()))
 
     assert list(faults.INTERVALS_S) == list(System.faults)
     assert given[-1]["interval_s"] == interval_s

@@ -23,9 +23,9 @@ from cluster.systems.system import Node, Service
 from cluster.weakness import known_as
 from cluster.worlds.hosts.docker.system_hosts import ContainerHosts
 from commands.campaign.systems.known_client import known_methods
-from commands.campaign.systems.plan import system_with_options
+from commands.campaign.systems.options import system_with_options
 from commands.campaign.systems.went_through import left_out, went_through
-from harness.scenario import STORY_RULES, WORKLOAD_RULES, Scenario
+from harness.scenario import WORKLOAD_RULES, Scenario
 
 LOSS = "set: acknowledged-survives (lost); after: a power loss"
 
@@ -290,6 +290,6 @@ def test_an_etcd_that_demands_a_login_is_not_ready_without_one(monkeypatch):
 
     monkeypatch.setattr(etcd.Client, "ask", ask)
 
-    ready(STORY_RULES - 1)
+    ready(6)
     with pytest.raises(RuntimeError, match=LOGIN_REFUSED):
-        ready(STORY_RULES)
+        ready(7)

@@ -48,7 +48,7 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     def searched(*verdicts: Any, **options: Any) -> tuple[dict[str, Any], list[int]]:
         left = list(verdicts)
 
-        def run(scenario: Scenario, store: Store, start_time: str) -> Summary:
+        def run(scenario: Scenario, store: Store, start_time: str, **_: Any) -> Summary:
             if (valid := left.pop(0)) is None:
                 raise RunFailed("it did not start")
             if valid == "Ctrl-C":

@@ -17,9 +17,11 @@ from cluster.systems.described import described
 from cluster.systems.system import Node, Service, System
 from cluster.trace import Stopped
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.run_signals import RunSignals
 from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.faults import system_faults
+from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.services import excusing_exits, naming_the_port, with_port_advice
 from commands.cli.output import _allowed_lines
 from harness.checkers.checker import Run
@@ -55,7 +57,7 @@ def system_with(more: str = "") -> System:
 def drawn(system: System, nemesis: str) -> list[dict]:
     """The values of the first faults of a run."""
     scenario = Scenario(workload="set", world="local", nodes=2, nemesis=[nemesis])
-    schedule = limit(60, system_faults(scenario, system).package.generator)
+    schedule = limit(60, system_faults(resolve(scenario, system)).package.generator)
     return [one.value for one in quick(schedule, new_context(1, Draws())) if one.value]
 
 
@@ -95,7 +97,9 @@ def test_episodes_of_a_service_have_only_its_faults() -> None:
 
 def test_an_episode_undoes_slow_disks_and_clocks_at_another_service() -> None:
     """Or they would last beyond the end of the faults."""
-    world = AsyncMock(nodes=NODES, capabilities=frozenset(), signals=RunSignals())
+    world = AsyncMock(
+        nodes=NODES, capabilities=frozenset(), signals=RunSignals(), settings=RunSettings()
+    )
     faults = Faults(world)
 
     async def episode() -> None:

@@ -8,6 +8,7 @@ import pytest
 from cheating_store import LOAD_S, MS, Data, Store, run_store
 
 from commands.campaign.project.extensions import register
+from commands.campaign.project.systems import load_system
 from commands.campaign.search.run_record import RunRecord
 from commands.campaign.search.verdict import Demands, judge_search
 from commands.campaign.systems.joint_scenarios import with_renamed
@@ -519,7 +520,8 @@ def test_a_system_in_toml_names_its_promise(tmp_path):
     keys = 'command = ["true"]\nport = 1\nprotocol = "redis"\nworkloads = ["./notes.py"]'
     (folder / "db.toml").write_text(f"[system]\n{keys}")
 
-    found = supported_workloads(Scenario(workload="", system=str(folder / "db.toml")), None)
+    scenario = Scenario(workload="", system=str(folder / "db.toml"))
+    found = supported_workloads(scenario, load_system(scenario.system), None)
 
     assert found == ["./notes.py"]
 

@@ -10,7 +10,7 @@ from cluster.systems.system import System
 from cluster.worlds.linux import machine_speed
 from cluster.worlds.system.readiness import start_timeout_s
 from commands.campaign.project.systems import load_system
-from commands.campaign.systems.plan import system_with_options
+from commands.campaign.systems.options import system_with_options
 from harness.checkers.checker import Run
 from harness.checkers.run.recovery import Recovery
 from harness.errors import UserMistake

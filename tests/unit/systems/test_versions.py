@@ -12,8 +12,8 @@ from cluster.trace import VersionStarted
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.system.programs import command_of, program_versions
 from commands.campaign.project.systems import load_system
-from commands.campaign.systems.faults import check_faults
-from commands.campaign.systems.plan import system_with_options
+from commands.campaign.systems.fault_choice import check_faults
+from commands.campaign.systems.options import system_with_options
 from commands.campaign.systems.versions import first_versions, running_versions
 from harness.errors import UserMistake
 from harness.scenario import At, FaultEntry, Scenario

@@ -20,8 +20,10 @@ from cluster.worlds.real_time.timeline import WallTimeline
 from cluster.worlds.tape import Tape
 from commands.campaign.project.systems import load_system
 from commands.campaign.systems.execution import check_system
-from commands.campaign.systems.faults import check_faults
-from commands.campaign.systems.plan import plan_system, system_with_options
+from commands.campaign.systems.fault_choice import check_faults
+from commands.campaign.systems.options import system_with_options
+from commands.campaign.systems.plan import plan_system
+from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.checker import Run
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.errors import UserMistake
@@ -86,7 +88,7 @@ def carried(
 def planned(workload: str, system: System, methods: Any, **fields: Any) -> Any:
     """The plan of a run with two nodes."""
     scenario = Scenario(workload=workload, system="db", world="local", nodes=2, **fields)
-    return plan_system(scenario, Tape(0), system, methods)
+    return plan_system(resolve(scenario, system), Tape(0), methods)
 
 
 def test_every_workload_here_runs_on_a_shipped_system() -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from cluster.worlds.linux.linux_calls import memfd_create
-from cluster.worlds.linux.open_watch import INCOMPLETE, INTERRUPTED
+from cluster.worlds.linux.open_watch import INCOMPLETE
 from cluster.worlds.system.programs import report_usage
 
 SWITCH: Final = "REPRISE_NO_WATCH"
@@ -20,9 +20,7 @@ class OpenedFiles:
         self.file = ""
         self.paths: list[str] = []
         self.is_complete = False
-        self.has_disturbed = False
-        """Whether a call of a program may have failed because it was watched."""
-        if can_watch and not os.environ.get(SWITCH):
+        if can_watch:
             self._memory = memfd_create("opened")  # a run that is killed leaves no file
             self.file = f"{Path('/proc/self').resolve()}/fd/{self._memory}"
 
@@ -34,5 +32,4 @@ class OpenedFiles:
             noted = set(memory.read().split(b"\0"))
         self.paths = sorted(os.fsdecode(path) for path in noted if path.startswith(b"/"))
         self.is_complete = bool(self.paths) and INCOMPLETE not in noted
-        self.has_disturbed = INTERRUPTED in noted
         report_usage((), self.paths)

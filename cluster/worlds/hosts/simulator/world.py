@@ -28,8 +28,10 @@ from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
 from cluster.worlds.hosts.simulator.links import CLIENTS
 from cluster.worlds.message_points import Message
 from cluster.worlds.real_time.event_loop import RunLoop, is_set_within
+from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.preparation import PREPARE_TIMEOUT_S
+from cluster.worlds.system.recovery import ExitRules
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.world import Moment
 
@@ -162,9 +164,9 @@ class SimulatedWorld(SystemWorld):
         """Let the simulation end as unknown if it lasts much longer than this from now on."""
         SUPERVISOR.set_deadline(duration_ns + _GRACE_NS)
 
-    def begin(self) -> None:
+    def begin(self, settings: RunSettings, exit_rules: ExitRules) -> None:
         """See `SystemWorld`."""
-        super().begin()
+        super().begin(settings, exit_rules)
         SUPERVISOR.begin(self.start_ns)
 
     async def clock_rate(self, node: str, drift_ppm: int) -> None:

@@ -31,6 +31,7 @@ from commands.campaign.search.shipping.inventory import (
     take_inventory,
 )
 from commands.campaign.search.shipping.messages import File, Reply, Shipment, Usage
+from commands.campaign.systems.resolved_run import resolve
 from harness.errors import HarnessError
 from harness.records.project import COPIES, Project
 from harness.scenario import Scenario
@@ -126,6 +127,7 @@ def _usage_of_a_start(scenario: Scenario) -> Usage:
     from commands.campaign.systems.simulation import run_simulator  # noqa: PLC0415 - Linux only
 
     with suppress(HarnessError):  # the first seed reports it, with its logs
-        ending = run_simulator(scenario, load=False, cut_s=time.time() + _START_S)
+        run = resolve(replace(scenario, nemesis=[], faults=[]))
+        ending = run_simulator(run, load=False, cut_s=time.time() + _START_S)
         return Usage(frozenset((one,) for one in ending.executed), frozenset(ending.opened))
     return Usage()

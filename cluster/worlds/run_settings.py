@@ -1,0 +1,32 @@
+"""`RunSettings`: what the plan of a run tells the nemeses, which get only the world."""
+
+import msgspec
+
+from cluster.rules import FIRST, Rules
+from cluster.worlds.world import World
+
+
+class RunSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """A system's world gets its settings when the load begins: some depend on the first start."""
+
+    is_drawn: bool = False
+    """Whether a search has drawn the faults, so that they need not all strike."""
+    standstill_ns: int = 0
+    """How long acknowledged work may stand still before the run is stuck."""
+    recovery_ns: int = 0
+    """How long clients may be refused after an episode has undone its faults; 0: for any time."""
+    has_jobs: bool = False
+    """Whether the workload ``jobs`` runs, whose effects must go on within `recovery_ns` too."""
+    lasting_exits: tuple[str, ...] = ()
+    messages_tried: dict[str, tuple[str, ...]] = {}
+    """`harness.scenario.Drawn` explains `lasting_exits` and `messages_tried`."""
+
+
+def settings_of(world: World) -> RunSettings:
+    """Return the settings of `world`. The reference cluster has the defaults."""
+    return getattr(world, "settings", RunSettings())
+
+
+def rules_of(world: World) -> Rules:
+    """Return the rules of `world`. Episodes of the reference cluster keep the first ones."""
+    return getattr(world, "rules", Rules(FIRST))

@@ -1,0 +1,99 @@
+"""The options that the scenario of any system may have, and the system that has them."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+import msgspec
+
+from cluster.rules import Version
+from cluster.systems.compose.deployment import containers_of
+from cluster.systems.shipped import Shipped
+from cluster.systems.system import System
+from cluster.worlds.disks.mounted.power_disk import NameRule
+from cluster.worlds.hosts.docker.compose_host import without_volumes
+from commands.campaign.project.extensions import is_file
+from commands.campaign.project.systems import name_of, with_options
+from commands.campaign.run.images import IMAGE_OPTIONS
+from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
+from commands.campaign.systems.joint_scenarios import option_types
+from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions
+from harness.errors import UserMistake
+from harness.fault_names import (
+    fault_name,
+)
+from harness.scenario import (
+    CONCURRENCY_MAX,
+    PROFILE,
+    SECONDS_MAX,
+    WORKLOAD_RULES,
+    Scenario,
+)
+from nemesis.old_options import OLD_OPTIONS
+from workloads.exact import EXACT
+
+BURST = "burst"
+"""The option for how many operations begin at once. They contend also at a low rate."""
+
+NAME_RULE = "names"
+"""The option for how disks keep file names, see `PowerDisk`."""
+
+_Timeout = Annotated[float, msgspec.Meta(gt=0, le=SECONDS_MAX)]
+TIMES: dict[str, Any] = {
+    **dict.fromkeys(
+        ("timeout_s", "final_timeout_s", "ready_timeout_s", "recovery_timeout_s"), _Timeout
+    ),
+    "failover_timeout_s": _Timeout,
+    "settle_s": Annotated[float, msgspec.Meta(ge=0, le=SECONDS_MAX)],
+    "value_bytes": Annotated[int, msgspec.Meta(ge=0, le=1_000_000)],
+    "slow": bool,
+}
+"""Attributes of a system that an option changes for one run, with their types."""
+
+OF_RUNS: dict[str, Any] = {
+    BURST: Annotated[int, msgspec.Meta(ge=1, le=CONCURRENCY_MAX)],
+    NAME_RULE: NameRule,
+    **OLD_OPTIONS,
+    **TIMES,
+    VERSIONS: Any,
+    FIRST_VERSIONS: Any,
+    WORKLOAD_RULES: Version,
+}
+"""The options that belong to neither a workload nor a system, with their types."""
+
+OPTIONS = ("interval_s", PROFILE, EXACT)
+"""Options of the cluster that other systems have as well."""
+
+
+def system_with_options(kind: type[System], scenario: Scenario) -> System:
+    """Return the system of `scenario` with its options. Raises UserMistake."""
+    own = {name: value for name, value in scenario.options.items() if name in kind.options}
+    rest = {name: value for name, value in scenario.options.items() if name not in kind.options}
+    for name in rest:
+        if name in CLUSTER_OPTIONS and name not in (*OPTIONS, *TIMES):
+            raise UserMistake(f"option {name} is for the reference cluster, not for systems")
+        if name in IMAGE_OPTIONS and scenario.world != "docker":
+            raise UserMistake(f"option {name} needs --world docker")
+    images = dict.fromkeys(IMAGE_OPTIONS if scenario.world == "docker" else (), str)
+    allowed = option_types(scenario.workload) | OF_RUNS | images | dict.fromkeys(kind.options, Any)
+    shared = {name: CLUSTER_OPTIONS[name] for name in OPTIONS}
+    words = f"{scenario.workload} on {name_of(kind)}"
+    check_options(rest, words, allowed, shared=shared, in_file=is_file(scenario.workload))
+    system = with_options(kind, own)
+    for name in TIMES.keys() & rest.keys():
+        setattr(system, name, rest[name])
+    system._probes_login = scenario.rules.probes_login  # noqa: SLF001 - not for users
+    if isinstance(system, Shipped):
+        system.meets_zeros = scenario.zeros
+    containers = containers_of(system) if scenario.world == "docker" else {}
+    if containers and without_volumes(containers) == [*containers]:
+        # Power losses would be kills, and would make every run unknown.
+        others = [name for name in system.faults if fault_name(name) != "power"]
+        system.faults = others or system.faults
+    set_versions(system, scenario)
+    return system
+
+
+def name_rule(scenario: Scenario) -> str:
+    """Return how disks keep file names, see `PowerDisk`."""
+    return str(scenario.options.get(NAME_RULE, "ext4"))

@@ -1,0 +1,82 @@
+"""Learn which files the nodes open in the world ``local``, without disturbing a judged run.
+
+Root watches every run, with a method that no program can notice. The method for other users can
+interrupt a system call (`cluster.worlds.linux.open_watch`), and a program that fails for that has
+no bug. So they watch one short run, which nobody judges.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import tempfile
+from contextlib import closing, suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.systems.compose.deployment import deployment_in
+from cluster.worlds.hosts.namespaces.opened_files import SWITCH, OpenedFiles
+from cluster.worlds.linux.open_watch import is_unnoticed
+from cluster.worlds.system.world import SystemWorld
+from cluster.worlds.tape import Tape
+from commands.campaign.project.keeping import Used, project_of
+from commands.campaign.project.systems import is_file
+from commands.campaign.run.cutting_off import OutOfTime
+from commands.campaign.run.places import ignore
+from commands.campaign.systems.observation import observe, real_world
+from commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from harness.errors import HarnessError
+from harness.scenario import At, Drawn, FaultEntry
+from harness.store import RunFolder
+
+_KILL_AT_S: Final = 0.5
+"""A program opens other files when it recovers, so the short run has a restart."""
+_LOAD_S: Final = 0.6
+_LIMIT_S: Final = 3.0
+"""The short run ends so long after its load began, even if the nodes never come back."""
+
+SEEN: Final[dict[str, list[str]]] = {}
+"""System -> the files that its short run has opened. A search hands them to its workers."""
+
+
+def watches_judged_runs(run: ResolvedRun) -> bool:
+    """Return whether the files of `run` are needed, and can be watched while it runs."""
+    return _needs_files(run) and is_unnoticed()
+
+
+def seen_in_short_run(run: ResolvedRun) -> list[str] | None:
+    """Return what a short run like `run` opens; None if none is needed. It runs once."""
+    if not _needs_files(run) or is_unnoticed():
+        return None
+    if run.scenario.system not in SEEN:
+        SEEN[run.scenario.system] = _watch(run)
+    return SEEN[run.scenario.system]
+
+
+def _needs_files(run: ResolvedRun) -> bool:
+    scenario = run.scenario
+    if scenario.world != "local" or deployment_in(run.system) or os.environ.get(SWITCH):
+        return False
+    return is_file(scenario.system) or bool(project_of(scenario, Used(), Path(os.devnull)))
+
+
+def _watch(run: ResolvedRun) -> list[str]:
+    kill = FaultEntry(f="kill", targets=[*run.own_nodes], when=At(time_s=_KILL_AT_S))
+    short = replace(run.scenario, nemesis=[], faults=[kill], time_limit_s=_LOAD_S, drawn=Drawn())
+    with (
+        tempfile.TemporaryDirectory(prefix="reprise-watch-", ignore_cleanup_errors=True) as name,
+        closing(OpenedFiles()) as opened,
+        suppress(HarnessError),  # the judged run reports what is wrong with the system
+    ):
+        folder, watched = RunFolder(Path(name)), resolve(short)
+        folder.path.chmod(0o755)  # programs of other users have their disks in it
+        world = partial(real_world, watched, folder.path, opened=opened.file)
+        observe(watched, world, folder, Tape(short.seed), planned=ignore, beside=_end_in_time)
+    return opened.paths
+
+
+async def _end_in_time(world: SystemWorld) -> None:
+    asyncio.get_running_loop().call_later(_LIMIT_S, world.end_early, OutOfTime())

@@ -1,0 +1,63 @@
+"""`Sign`: what a search carries of a finding, so that nobody has to look for it in the results."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from harness.checkers.finding import Finding
+from harness.checkers.finding_order import after_meaning, finding_kinds, is_cause, summary
+from harness.checkers.signature import Cause, cause_in
+from harness.checkers.stored_traits import stored_traits
+from harness.checkers.traits import Promise
+from harness.run_result import RunResult
+
+
+class Sign(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The first finding with one signature in a run."""
+
+    signature: Cause
+    follows: str = ""
+    """The stored signature of the cause that it follows from; empty if it is a cause."""
+    places: frozenset[str] = frozenset()
+    """In the reference cluster: its step, its log entry and its row, as far as it has them."""
+    is_latent: bool = False
+    """See `Finding.is_latent`."""
+    is_accepted: bool = False
+    what: str = ""
+    """The finding in one sentence."""
+    promise: Promise = "data"
+    """The kind of promise that it breaks."""
+
+    @property
+    def origin(self) -> str:
+        """What is equal for a cause and all its consequences in one run."""
+        return self.follows or self.signature.stored
+
+
+def signs_of(results: Mapping[str, Any]) -> tuple[Sign, ...]:
+    """Return the causes of a run, then those that are accepted or follow from another."""
+    run = RunResult.of(results)
+    failed = {name: checker for name, checker in run.checkers.items() if checker.valid is False}
+    return tuple(
+        Sign(
+            signature=cause_in(found).signature,
+            follows=found.follows,
+            places=frozenset() if run.system else _places(found),
+            is_latent=found.is_latent,
+            is_accepted=found.is_accepted,
+            what=after_meaning(summary(found), found.meaning),
+            promise=stored_traits(found.checker, failed[found.checker]).promise,
+        )
+        for found in (kind.first for kind in finding_kinds(failed))
+        if is_cause(found) or found.is_accepted or (found.follows and run.valid is False)
+    )
+
+
+def _places(found: Finding) -> frozenset[str]:
+    names = [
+        f"step {found.time_ns} of {found.node}" if found.event else "",
+        f"entry {found.index} of {found.group}" if found.index is not None else "",
+        f"row {found.row} of {found.group}" if found.row else "",
+    ]
+    return frozenset(filter(None, names))
