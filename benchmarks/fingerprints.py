@@ -6,6 +6,7 @@ one differs. ``--rules`` adds a seed of each system under each earlier version o
 
 import argparse
 import json
+import re
 import subprocess
 import sys
 import tempfile
@@ -40,6 +41,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("commit")
     parser.add_argument("--rules", action="store_true")
+    parser.add_argument("--only", default="", help="a pattern for the names of the runs")
     options = parser.parse_args()
     runs = {
         f"{name}, seed {seed}": [*arguments, "--seed", str(seed)]
@@ -49,6 +51,7 @@ def main() -> int:
     for version in range(FIRST, NEWEST) if options.rules else ():
         for name, arguments in SYSTEMS.items():
             runs[f"{name}, rules {version}"] = [*arguments, "-o", f"workload_rules={version}"]
+    runs = {name: arguments for name, arguments in runs.items() if re.search(options.only, name)}
     differing = 0
     with checkout_of(options.commit) as other, ThreadPoolExecutor(2) as pool:
         for name, arguments in runs.items():

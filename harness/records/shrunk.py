@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from cluster.trace import Event
-from harness.records.failure_cause import Cause, causes_of
+from harness.records.failure_cause import Cause, causes_of, followers_of, signatures_of
 from harness.store import NotARunFolder, RunFolder, write_atomically
 
 SHRUNK, TEST_FILE, _RATE_FILE = "shrunk", "test_shrunk.py", "rate.json"
@@ -46,7 +46,8 @@ def shrunk_run(run: RunFolder, cause: Cause | None = None) -> RunFolder:
 
 def shrunk_for(run: RunFolder, cause: Cause) -> RunFolder | None:
     """Return `run` as it was shrunk for one of its own causes, once that has its report."""
-    is_own = any(own.signature.words == cause.words for own in causes_of(run.read_results()))
+    results = run.read_results()
+    is_own = cause.words in (*signatures_of(results), *(own.words for own in followers_of(results)))
     shrunk = shrunk_run(run, cause)
     return shrunk if is_own and shrunk.report.exists() else None
 

@@ -156,9 +156,8 @@ def _found(name: str, *, as_stack: bool) -> type[System]:
             raise missing_file(name, Path())
         return _in_file(path, as_stack=as_stack)
     # To look for the systems of other packages reads the metadata of all that are installed.
-    registered = {
-        entry.name: entry for entry in SHIPPED if entry.name == name
-    } or registered_systems()
+    shipped = {entry.name: entry for entry in SHIPPED if entry.name == name}
+    registered = shipped or registered_systems()
     if name not in registered:
         hint = allowed_names(name, system_names())
         raise UserMistake(f"--system: {name!r} is unknown; {hint}, or a file: ./{name}.py")
@@ -264,9 +263,8 @@ def _in_file(path: Path, *, as_stack: bool) -> type[System]:
 def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool) -> type[System]:
     try:
         deployment = with_test_commands(load_deployment(path.absolute(), as_up=as_stack))
-        files = {
-            python_client(container.settings) for container in deployment.containers.values()
-        } - {""}
+        containers = deployment.containers.values()
+        files = {python_client(container.settings) for container in containers} - {""}
         clients = {file: _client_in(path.absolute().parent / file) for file in sorted(files)}
         return composed(deployment, path.absolute(), base, clients=clients, as_stack=as_stack)
     except OSError as error:
