@@ -146,7 +146,7 @@ def repeats(seeds: int, only: str, _store: str) -> bool:
                 print(f"  seed {run.seed}: {results.evidence[0]['what'][:200]}")
             if results.fingerprint != again:
                 right = False
-                print(f"  seed {run.seed}: {first_difference(run)}")
+                print(f"  seed {run.seed}: {first_difference(resolve(run))}")
         print(f"{name}: {seeds} seeds, {dict(verdicts)}", flush=True)
     return right
 

@@ -64,4 +64,5 @@ def _is_tied(cause: Cause, family: Sequence[Cause], runs: Sequence[Mapping[Cause
         together += bool(relatives)
         at_one_place += any(sign.places & relative.places for relative in relatives)
         in_one_chain += any(sign.origin == relative.origin for relative in relatives)
-    return at_one_place > _CHANCE * together or (in_one_chain > 0 and together == len(runs))
+    is_beyond_chance = at_one_place > max(1, _CHANCE * together)
+    return is_beyond_chance or (in_one_chain > 0 and together == len(runs))

@@ -151,9 +151,7 @@ def after_night(
         known: dict[Cause, KnownCause] = {}
         for cause in map(tonight.updated, earlier):
             known.setdefault(cause.example.cause, cause)  # two rough ones may turn out to be one
-        explained = {
-            cause for observation in own for seen in observation.seen for cause in seen.consequences
-        }
+        explained = _only_consequences([seen for part in own for seen in part.seen])
         for observation in own:
             for seen in observation.seen:
                 is_listed = any(cause.example.has(seen.cause) for cause in known.values())
@@ -166,6 +164,12 @@ def after_night(
     return Memory(
         nights=(*memory.nights, night), causes=tuple(causes), expects={**expects}, commits=commits
     )
+
+
+def _only_consequences(sightings: Sequence[SeenCause]) -> set[Cause]:
+    """Return the signatures that follow from a cause, and lead to nothing in any other world."""
+    leading = {seen.cause for seen in sightings if seen.consequences}
+    return {cause for seen in sightings for cause in seen.consequences} - leading
 
 
 def needed_of_reproducer(cause: KnownCause) -> int:
@@ -280,6 +284,7 @@ class _EntryNight:
             )
         seen, last = sightings[-1]
         hashes = [observation.program.hash for _, observation in sightings]
+        consequences = [signature for seen, _ in sightings for signature in seen.consequences]
         cause = replace(
             cause,
             state=state,
@@ -291,7 +296,7 @@ class _EntryNight:
                 is_rough=seen.is_rough,
                 rough=seen.rough,
                 accept_lines=_distinct(lines),
-                consequences=tuple(cause for seen, _ in sightings for cause in seen.consequences),
+                consequences=tuple(dict.fromkeys(consequences)),
             ),
             last_seen=self._moment(last),
             last_run=stored[0][0].run if stored else cause.last_run,

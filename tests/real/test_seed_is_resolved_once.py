@@ -34,10 +34,11 @@ class Counted(Redis):
         pytest.param("search --world local --seeds 2 --jobs 2", 3, id="search in local"),
     ],
 )
-def test_each_process_loads_the_system_once(tmp_path, require, words, processes):
+def test_each_process_loads_the_system_once(tmp_path, require, monkeypatch, words, processes):
     """The command checks and plans with one class, and each worker has one seed here."""
     require("redis", "is the system")
     require("namespaces", "makes the network of the nodes")
+    monkeypatch.setenv("REPRISE_NO_WATCH", "1")  # without root, the short run loads a class too
     (tmp_path / "system.py").write_text(SYSTEM)
     short = "set --system ./system.py --nemesis none --time-limit 0.5 --nodes 1"
     command = [sys.executable, "-P", "-m", "commands.cli", *words.split(), *short.split()]

@@ -70,13 +70,14 @@ def test_a_program_that_is_flooded_with_signals_gets_the_verdict_of_root(project
 def test_a_search_watches_once_and_copies_what_it_saw_beside_the_tracked_files(project):
     """Nothing names the migration. The short run has two starts, and each seed has one."""
     counting = 'with open(TOP / "starts", "a") as starts:\n    starts.write(".")\n'
-    write(project, {"shop/api.py": API + counting, "shop/rarely_read.txt": ""})
+    tracked = {"shop/rarely_imported.py": "", "shop/prod.tfvars": "", "other/tool.py": ""}
+    write(project, {"shop/api.py": API + counting, **tracked})
     subprocess.run(["git", "init", "-q"], cwd=project, check=True)
-    subprocess.run(["git", "add", "night.toml", "shop/rarely_read.txt"], cwd=project, check=True)
+    subprocess.run(["git", "add", *tracked], cwd=project, check=True)
 
     assert reprise(project, f"search {JOBS} --seeds 2 --jobs 2 --keep-going") == 1
 
     kept = json.loads((project / "store/latest/project.json").read_text())["files"]
-    assert {"migrations/001", "shop/rarely_read.txt"} <= kept.keys()
-    assert "night.toml" not in kept
+    assert "migrations/001" in kept
+    assert kept.keys() & tracked == {"shop/rarely_imported.py"}
     assert (project / "starts").read_text() == "." * 4

@@ -6,7 +6,7 @@ import os
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -51,7 +51,7 @@ class Used(msgspec.Struct, frozen=True, kw_only=True):
     is_observed: bool = False
     """Whether all files are known that nodes have opened."""
     may_use_tracked: bool = False
-    """Whether only a short run was watched, so that a copy also needs the files that git tracks."""
+    """Whether only a short run was watched, so that a copy also needs `_tracked_beside`."""
     began_ns: int = 0
     """When the run began, by `time.time_ns`."""
     deployment: Deployment | None = None
@@ -62,9 +62,7 @@ class Used(msgspec.Struct, frozen=True, kw_only=True):
 def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool) -> None:
     """Write the record of the files that a run of `scenario` has `used`, and `copies` of them."""
     shutil.rmtree(run.path / COPIES, ignore_errors=True)
-    if copies and used.may_use_tracked and is_file(scenario.system):
-        tracked = tracked_files(Path(scenario.system).parent).values()
-        used = msgspec.structs.replace(used, watched=[*used.watched, *map(str, tracked)])
+    used = used if copies else msgspec.structs.replace(used, may_use_tracked=False)
     project = project_of(scenario, used, run.path)
     if project is None:
         return
@@ -112,6 +110,8 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
     named = {*found.files}
     for file in _only_read(used.watched, used, main, run):
         found.add(file)
+    for file in _tracked_beside([*found.files], main) if used.may_use_tracked else ():
+        found.add(file)
     files = [one for one in found.files if _belongs(one, main) and not one.is_relative_to(run)]
     read = [] if used.deployment else _only_read([*used.opened, *used.watched], used, main, run)
     folders = [one for one in read if os.path.isdir(one) and _belongs(one, main)]  # noqa: PTH112 - never raises
@@ -140,6 +140,21 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
         written=sorted(os.path.relpath(file, root) for file in written),
         installed=installed_among({*read} - {*files}),
     )
+
+
+def _tracked_beside(files: Sequence[Path], main: Path) -> Iterator[Path]:
+    """Yield the tracked files with the folder and suffix of one of `files`, while there is room.
+
+    A short run misses the module that only a rare error imports. The rest of the repository is not
+    copied, because stores get uploaded.
+    """
+    kinds = {(file.parent, file.suffix) for file in files}
+    room = BYTES_MAX - sum(file.stat().st_size for file in files if is_readable(file))
+    for file in sorted({*tracked_files(main.parent).values()} - {*files}):
+        if (file.parent, file.suffix) in kinds and is_readable(file):
+            room -= file.stat().st_size
+            if room >= 0:
+                yield file
 
 
 def _only_read(names: Iterable[str], used: Used, main: Path, run: Path) -> list[Path]:

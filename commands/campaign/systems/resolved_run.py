@@ -1,7 +1,7 @@
 """`ResolvedRun`: the scenario of a system, with everything that its names stand for.
 
-A seed is resolved once in each process that it uses. The code below gets this value, and looks up
-no name again.
+A run is resolved once in each process that it uses. The code that starts, plans and judges it gets
+this value, and neither loads the system nor checks its faults again.
 """
 
 from __future__ import annotations

@@ -28,6 +28,7 @@ from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.run.places import ignore
 from commands.campaign.systems.observation import observe, real_world
 from commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from commands.campaign.systems.versions import VERSIONS
 from harness.errors import HarnessError
 from harness.scenario import At, Drawn, FaultEntry
 from harness.store import RunFolder
@@ -39,7 +40,7 @@ _LIMIT_S: Final = 3.0
 """The short run ends so long after its load began, even if the nodes never come back."""
 
 SEEN: Final[dict[str, list[str]]] = {}
-"""System -> the files that its short run has opened. A search hands them to its workers."""
+"""Program -> the files that its short run has opened. A search hands them to its workers."""
 
 
 def watches_judged_runs(run: ResolvedRun) -> bool:
@@ -51,9 +52,12 @@ def seen_in_short_run(run: ResolvedRun) -> list[str] | None:
     """Return what a short run like `run` opens; None if none is needed. It runs once."""
     if not _needs_files(run) or is_unnoticed():
         return None
-    if run.scenario.system not in SEEN:
-        SEEN[run.scenario.system] = _watch(run)
-    return SEEN[run.scenario.system]
+    # Options may name another program. Those that seeds draw only change its settings.
+    naming = sorted({*type(run.system).options, VERSIONS} - {*run.system.draws})
+    program = repr([run.scenario.system, *map(run.scenario.options.get, naming)])
+    if program not in SEEN:
+        SEEN[program] = _watch(run)
+    return SEEN[program]
 
 
 def _needs_files(run: ResolvedRun) -> bool:

@@ -20,13 +20,16 @@ B_AFTER_A = [sign(A, "entry-1"), sign(B, "entry-2", follows=A)]
 
 
 def test_causes_that_begin_at_one_place_are_one():
-    """The more frequent signature names it, even if the other has shown alone."""
-    assert consequences_by_cause([ONLY_B, AT_ONE_ENTRY, ONLY_A, ONLY_A]) == {A: [B]}
+    """The more frequent signature names it, even if the other has shown alone. Once is chance."""
+    once = [ONLY_B, AT_ONE_ENTRY, ONLY_A, ONLY_A]
+
+    assert consequences_by_cause(once) == {A: [], B: []}
+    assert consequences_by_cause([*once, AT_ONE_ENTRY]) == {A: [B]}
 
 
 def test_two_frequent_bugs_stay_two_although_they_meet_by_chance():
-    """Each has shown alone. One follows the other in most runs, and once they share an entry."""
-    runs = [ONLY_A, ONLY_B, AT_ONE_ENTRY, *[B_AFTER_A] * 20]
+    """Each has shown alone. One follows the other in most runs, and twice they share an entry."""
+    runs = [ONLY_A, ONLY_B, AT_ONE_ENTRY, AT_ONE_ENTRY, *[B_AFTER_A] * 20]
 
     assert consequences_by_cause(runs) == {A: [], B: []}
 
@@ -53,7 +56,7 @@ def test_a_consequence_of_two_bugs_does_not_join_them():
 
 def test_a_cause_of_an_earlier_night_stays_and_keeps_its_name():
     """Otherwise the bug would be new whenever another signature is the most frequent."""
-    runs = [ONLY_A, AT_ONE_ENTRY]
+    runs = [ONLY_A, AT_ONE_ENTRY, AT_ONE_ENTRY]
 
     assert consequences_by_cause(runs, known=[B]) == {B: [A]}
     assert consequences_by_cause(runs, known=[A, B]) == {A: [], B: []}
@@ -73,3 +76,16 @@ def test_a_night_opens_no_consequence_until_it_shows_without_its_cause():
         (A, (B,))
     ]
     assert {cause.example.cause: cause.state for cause in second.causes} == {A: "open", B: "new"}
+
+
+def test_two_worlds_do_not_explain_each_others_causes_away():
+    """Each has shown the other's cause as a consequence."""
+    worlds = [
+        Observation(entry="e", seen=(SeenCause(cause=cause, consequences=(other,)),))
+        for cause, other in ((A, B), (B, A))
+    ]
+
+    assert [cause.example.cause for cause in after_night(Memory(), "1", {}, worlds).causes] == [
+        A,
+        B,
+    ]
