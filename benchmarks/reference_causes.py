@@ -12,6 +12,9 @@ then gets 20 s with the causes of either fault accepted, and must still show one
 
 Two nights run at once. Each leaves its result and the text of its report's first card in the
 folder `--out`, so the same command goes on after an interrupt.
+
+A reader gets the cards of the first ten faults and the names of the cluster's files, and names one
+file for each card. ``--answers FILE`` only scores a table such as ``{"120": "node/replica.py"}``.
 """
 
 import argparse
@@ -181,8 +184,14 @@ def main() -> None:
     parser.add_argument("--count", type=int, default=20)
     parser.add_argument("--beside", metavar="COMMIT")
     parser.add_argument("--out", type=Path, default=ROOT / "store" / "reference-causes")
+    parser.add_argument("--answers", type=Path, metavar="FILE")
     options = parser.parse_args()
     out, beside, faults = options.out, options.beside, drawn_faults()
+    if options.answers:
+        answers = json.loads(options.answers.read_text())
+        right = [number for number, file in answers.items() if faults[int(number)].module == file]
+        print(f"{len(right)} of {len(answers)} right:", *right)
+        return
     out.mkdir(parents=True, exist_ok=True)
     found = found_faults(options.first, options.count, out)
     print_counts("HEAD", [*found.values()])
