@@ -5,10 +5,8 @@ A worktree would be cheaper, but git records it in the user's repository. That i
 
 from __future__ import annotations
 
-import fcntl
 import os
 import re
-import shutil
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -17,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from commands.campaign.bisect.rules import Mark
+from commands.campaign.run.swept_folder import swept_folder
 from harness.errors import UserMistake
 
 _PREFIX: Final = "reprise-bisect-"
@@ -121,11 +120,9 @@ def _is_lfs_pointer(file: Path) -> bool:
 @contextmanager
 def cloned(repository: Path, good: str, bad: str) -> Iterator[Clone]:
     """Begin a bisection in a clone, and remove that afterwards."""
-    _remove_abandoned_clones()
-    with tempfile.TemporaryDirectory(prefix=_PREFIX) as name, _locked(Path(name)):
-        Path(name).chmod(0o711)  # nodes may run as another user
+    with swept_folder(_PREFIX, _CLONE) as top:
         # Its name cannot be guessed, and it is as open to others as the original.
-        parent = Path(name, _CLONE)
+        parent = top / _CLONE
         parent.mkdir()
         parent.chmod(0o711)
         folder = Path(tempfile.mkdtemp(dir=parent)).resolve()
@@ -170,24 +167,6 @@ def _setting(key: str, value: str) -> str:
     section, *middle, name = key.split(".")
     subsection = f" {quoted('.'.join(middle))}" if middle else ""
     return f"[{section}{subsection}]\n{name} = {quoted(value)}\n"
-
-
-def _remove_abandoned_clones() -> None:
-    """Remove what killed bisections have left. A live one has its lock before it has a clone."""
-    for clone in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*/{_CLONE}"):
-        with suppress(OSError), _locked(clone.parent):
-            if clone.parent.lstat().st_uid == os.getuid():
-                shutil.rmtree(clone.parent)
-
-
-@contextmanager
-def _locked(folder: Path) -> Iterator[None]:
-    descriptor = os.open(folder, os.O_RDONLY)
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        yield
-    finally:
-        os.close(descriptor)
 
 
 def _commit(repository: Path, option: str, revision: str) -> str:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import tempfile
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
@@ -26,6 +25,7 @@ from commands.campaign.project.keeping import Used, project_of
 from commands.campaign.project.systems import is_file
 from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.run.places import ignore
+from commands.campaign.run.swept_folder import swept_folder
 from commands.campaign.systems.observation import observe, real_world
 from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.versions import VERSIONS
@@ -71,12 +71,11 @@ def _watch(run: ResolvedRun) -> list[str]:
     kill = FaultEntry(f="kill", targets=[*run.own_nodes], when=At(time_s=_KILL_AT_S))
     short = replace(run.scenario, nemesis=[], faults=[kill], time_limit_s=_LOAD_S, drawn=Drawn())
     with (
-        tempfile.TemporaryDirectory(prefix="reprise-watch-", ignore_cleanup_errors=True) as name,
+        swept_folder("reprise-watch-", "nodes") as path,
         closing(OpenedFiles()) as opened,
         suppress(HarnessError),  # the judged run reports what is wrong with the system
     ):
-        folder, watched = RunFolder(Path(name)), resolve(short)
-        folder.path.chmod(0o755)  # programs of other users have their disks in it
+        folder, watched = RunFolder(path), resolve(short)
         world = partial(real_world, watched, folder.path, opened=opened.file)
         observe(watched, world, folder, Tape(short.seed), planned=ignore, beside=_end_in_time)
     return opened.paths

@@ -1,0 +1,37 @@
+"""A temporary folder that the next command removes if its own command was killed."""
+
+import fcntl
+import os
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+
+@contextmanager
+def swept_folder(prefix: str, content: str) -> Iterator[Path]:
+    """Yield a new folder, after removing the abandoned ones with this `prefix`.
+
+    The caller makes an entry named `content`. A live folder has its lock before it has that.
+    """
+    for entry in Path(tempfile.gettempdir()).glob(f"{prefix}*/{content}"):
+        with suppress(OSError), _locked(entry.parent):
+            if entry.parent.lstat().st_uid == os.getuid():
+                shutil.rmtree(entry.parent)
+    with (
+        tempfile.TemporaryDirectory(prefix=prefix, ignore_cleanup_errors=True) as name,
+        _locked(Path(name)),
+    ):
+        Path(name).chmod(0o711)  # nodes may run as another user
+        yield Path(name)
+
+
+@contextmanager
+def _locked(folder: Path) -> Iterator[None]:
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        yield
+    finally:
+        os.close(descriptor)
