@@ -51,9 +51,10 @@ from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import acceptance_of
 from commands.campaign.systems.known_client import known_methods
-from commands.campaign.systems.observation import Beside, Observed, observe, real_world
+from commands.campaign.systems.observation import Beside, Observed, observe
 from commands.campaign.systems.options import name_rule, system_with_options
 from commands.campaign.systems.plan import SystemPlan, all_methods, plan_system
+from commands.campaign.systems.real_world import real_world
 from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.services import check_services
 from commands.campaign.systems.stack_notes import how_to_separate, limits_of

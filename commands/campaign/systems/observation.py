@@ -13,21 +13,17 @@ import msgspec
 from cluster.effects import EFFECTS
 from cluster.trace import Event
 from cluster.worlds.errors import SystemMistake
-from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.system.programs import noted_commands
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
 from cluster.worlds.time_spent import TimeSpent
 from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_cut
-from commands.campaign.run.places import make_hosts
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
-from commands.campaign.systems.options import name_rule
 from commands.campaign.systems.plan import SystemPlan, plan_system
 from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import naming_the_port
 from commands.campaign.systems.stack_notes import RESTART_PORTS, UNCHECKED
-from commands.campaign.systems.versions import first_versions
 from harness.checkers.run.cut_off import Wait
 from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
@@ -72,25 +68,6 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     """If it was cut off: the acknowledged work that was not done."""
     spent_ms: dict[str, int] = {}
     """In real time: see `cluster.worlds.time_spent.SPENT`."""
-
-
-def real_world(
-    run: ResolvedRun, path: Path, reach: SshAccess | None = None, opened: str = ""
-) -> SystemWorld:
-    """Return the world of `run` in real time. Its nodes list what they open in `opened`."""
-    scenario = run.scenario
-    options = {"name_rule": name_rule(scenario), "zeros": scenario.zeros, "seed": scenario.seed}
-    if opened:
-        options["opened"] = opened
-    return SystemWorld(
-        run.system,
-        run.nodes,
-        hosts=make_hosts(scenario, run.system, path, reach, **options),
-        folder=path,
-        name=scenario.world,
-        first_versions=first_versions(run.system, scenario),
-        rules=run.rules,
-    )
 
 
 def observe(

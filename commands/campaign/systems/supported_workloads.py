@@ -24,7 +24,7 @@ from commands.campaign.run.unfinished import store_unfinished
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.execution import check_system, store_scenario
 from commands.campaign.systems.known_client import known_methods
-from commands.campaign.systems.observation import real_world
+from commands.campaign.systems.real_world import real_world
 from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.services import naming_the_port
 from harness.errors import RunFailed, SystemFailed, UserMistake

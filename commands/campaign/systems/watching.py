@@ -26,7 +26,8 @@ from commands.campaign.project.systems import is_file
 from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.run.places import ignore
 from commands.campaign.run.swept_folder import swept_folder
-from commands.campaign.systems.observation import observe, real_world
+from commands.campaign.systems.observation import observe
+from commands.campaign.systems.real_world import real_world
 from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.versions import VERSIONS
 from harness.errors import HarnessError

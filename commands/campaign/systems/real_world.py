@@ -1,0 +1,35 @@
+"""Make the world of a system's run in real time.
+
+The runner of a simulation must not import this: the code for SSH needs a home folder, which a user
+without an entry in /etc/passwd lacks there.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.system.world import SystemWorld
+from commands.campaign.run.places import make_hosts
+from commands.campaign.systems.options import name_rule
+from commands.campaign.systems.resolved_run import ResolvedRun
+from commands.campaign.systems.versions import first_versions
+
+
+def real_world(
+    run: ResolvedRun, path: Path, reach: SshAccess | None = None, opened: str = ""
+) -> SystemWorld:
+    """Return the world of `run` in real time. Its nodes list what they open in `opened`."""
+    scenario = run.scenario
+    options = {"name_rule": name_rule(scenario), "zeros": scenario.zeros, "seed": scenario.seed}
+    if opened:
+        options["opened"] = opened
+    return SystemWorld(
+        run.system,
+        run.nodes,
+        hosts=make_hosts(scenario, run.system, path, reach, **options),
+        folder=path,
+        name=scenario.world,
+        first_versions=first_versions(run.system, scenario),
+        rules=run.rules,
+    )
