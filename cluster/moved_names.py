@@ -536,7 +536,7 @@ NAMES: Final = {
     "harness.campaign.search:SELF_CHECK_SHARE": "commands.campaign.search.planner:SELF_CHECK_SHARE",
     "harness.campaign.search:amount_of": "fact_total",
     "harness.campaign.search:fresh_attempt": "commands.campaign.search.planner:fresh_attempt",
-    "harness.campaign.search:sum_facts": "commands.campaign.search.verdict:sum_facts",
+    "harness.campaign.search:sum_facts": "commands.campaign.search.fact_sums:sum_facts",
     "harness.campaign.self_check:check_itself": "check_determinism",
     "harness.campaign.shrink_answers:Answers": "KnownResults",
     "harness.campaign.shrink_cause:shows": "fails_for",

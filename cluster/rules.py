@@ -75,6 +75,8 @@ class Rules:
 
     exact_faults_must_strike = _Since(8)
     """A scenario's `must_strike` counts, and its faults see the events during episodes too."""
+    lists_places = _Since(8)
+    """Every system has a list of faults, with an entry for each file operation and child."""
 
     @property
     def is_outdated(self) -> bool:

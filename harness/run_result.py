@@ -220,13 +220,18 @@ class Summary(RunResult, upgrades=SUMMARY_UPGRADES):
     never: list[str] = []
     never_yet: list[str] = []
     """The first sentences of `never`: those that more time would mend."""
+    gaps: list[str] = []
+    """The sentences of `never` that `everyday` does not say too."""
     thin: dict[str, Any] = {}
     """Of a valid search that ended before each of its kinds of fault had struck: the ``missing``
-    kinds, and a ``budget`` that should do. It may also have the ``untried`` everyday faults, and
+    kinds, and a ``budget`` that should do. It may also have the ``untried`` entries, and
     say what took the ``time``.
     """
     everyday: dict[str, dict[str, str]] = {}
-    """Service -> everyday fault -> ``tried``, ``in part``, ``not yet`` or ``nothing to strike``."""
+    """The list of faults: service, perhaps with a role -> fault, perhaps with a place -> ``tried``,
+    ``tried earlier``, ``in part``, ``not yet``, ``never completed``, ``no effect`` or
+    ``nothing to strike``.
+    """
     confirmed: bool = False
     """Of a simulated failure: whether it was run again, and was the same."""
     error: str = ""

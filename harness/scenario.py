@@ -154,7 +154,9 @@ class Drawn(
     episodes: tuple[str, ...] = ()
     """The kinds of its first episodes; further ones are random."""
     entries: tuple[str, ...] = ()
-    """In place of these: its everyday faults, see `nemesis.episodes.everyday`."""
+    """In place of these: its part of the list of faults, see `nemesis.episodes.everyday`."""
+    is_repeat: bool = False
+    """Whether these have had their turn, so that their details are left to chance."""
     messages_tried: dict[str, tuple[str, ...]] = {}
     """Entry -> the kinds of message at which earlier seeds have crashed its service."""
     all_lead: bool = False

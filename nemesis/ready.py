@@ -79,15 +79,20 @@ async def until(world: World, holds: Callable[[], bool]) -> bool:
     return held
 
 
-async def until_ready(world: World, names: Sequence[str] = ()) -> Mapping[str, str]:
-    """Wait until `names`, or all nodes, serve; return those that do not within the time that
-    they may take, with the reason.
+async def until_ready(
+    world: World, names: Sequence[str] = (), is_excused: Callable[[], bool] = lambda: False
+) -> Mapping[str, str]:
+    """Wait until `names`, or all nodes, serve or `is_excused` says that they need not; return those
+    that do not within the time that they may take, with the reason.
     """
     checks = cast("AwaitedNodes", world)
     began_ns, limit_ns = world.now_ns(), _limits(world).rejoin_ns
     checks.awaited_since_ns = began_ns
     with named_wait(lambda: f"{', '.join(checks.awaited or names or world.nodes)} to serve again"):
         while waiting := await checks.not_ready(names):
+            if is_excused():
+                waiting = {}
+                break
             checks.awaited = waiting
             late_ns = world.now_ns() - began_ns - limit_ns
             if late_ns >= 0 and late_ns >= checks.grace_ns(limit_ns):

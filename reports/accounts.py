@@ -3,7 +3,7 @@ that is thin.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any, Final
 
 from harness.records.cause_groups import signature_of
@@ -29,7 +29,6 @@ _FAULTS: Final = {
 }
 """Nemesis -> its fault, where its name does not say that."""
 _PLAIN: Final = {
-    "nothing to strike": "does not apply",
     "crashes at learned steps": "crashes at a file operation or log line",
     "messages awaited in vain": "crashes skipped because the chosen message did not come",
 }
@@ -66,35 +65,15 @@ def lack_phrase(thin: Mapping[str, Any]) -> str:
     if not thin:
         return ""
     if untried := thin.get("untried"):
-        left = counted(len(untried), "everyday fault")
-        return f"{left} still to try (--budget {thin['budget']} should do)"
+        left = counted(len(untried), "fault")
+        return f"{left} of the list still to try (--budget {thin['budget']} should do)"
     missing = " or ".join(_FAULTS.get(name, name) for name in thin["missing"])
     return f"no {missing} yet (--budget {thin['budget']} should do)"
 
 
-def plain_phrase(stored: str) -> str:
-    """Return how the state of an everyday fault, or something that happened, is shown."""
-    return _PLAIN.get(stored, stored)
-
-
-def states_among(services: Iterable[Mapping[str, str]]) -> list[str]:
-    """Return the states that the everyday faults of these services have, the best first."""
-    found = {state for faults in services for state in faults.values()}
-    return [one for one in ("tried", "in part", "not yet", "nothing to strike") if one in found]
-
-
-def everyday_phrase(faults: Mapping[str, str]) -> str:
-    """Return ``kill, clean stop; not yet: long pause`` for the states of one service's faults."""
-    parts = (
-        f"{plain_phrase(state)}: {', '.join(name for name in faults if faults[name] == state)}"
-        for state in states_among([faults])
-    )
-    return "; ".join(parts).removeprefix("tried: ")
-
-
 def happened_phrase(happened: Mapping[str, int]) -> str:
     """Return ``2 restarts, 1 crash in recovery``; `happened` names everything in the plural."""
-    shown = {plain_phrase(what): count for what, count in happened.items()}
+    shown = {_PLAIN.get(what, what): count for what, count in happened.items()}
     return ", ".join(
         counted(count, _FIRST_PLURAL.sub("", what, count=1), what) for what, count in shown.items()
     )

@@ -8,7 +8,7 @@ searched without a script.
 import os
 import sys
 from collections.abc import Mapping, Sequence
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from typing import Any, Final
 from zlib import crc32
@@ -31,7 +31,7 @@ from harness.records.explanation import Explanation
 from harness.records.night_evidence import Commit
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
-from reports.accounts import group_phrase, plain_phrase, runs_phrase, states_among
+from reports.accounts import group_phrase, happened_phrase, runs_phrase
 from reports.catalogue import halts_on_purpose, window_of
 from reports.clocks import clock_series
 from reports.columns import columns, rows
@@ -46,9 +46,10 @@ from reports.node_log import NodeLog
 from reports.rates import rate_series
 from reports.replica_lanes import PlannedHalt, lanes
 from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
-from reports.services import limit_phrases, service_name, services_phrase, slowdown_phrase
+from reports.services import limit_phrases, services_phrase, slowdown_phrase
 from reports.short_stories import ShortStory
 from reports.story_chart import story_chart
+from reports.tested import table_of
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.verdicts import (
     badge_of,
@@ -149,7 +150,6 @@ def render(data: ReportData) -> str:
         short_stories=data.short_stories,
         scope=_scope(results),
         is_thin=results.valid is True and bool(results.search and results.search.thin),
-        service_name=partial(service_name, results),
         proved=guarantees([of_all_seeds(results)]),
         faults=faults_phrase([of_all_seeds(results)]),
         window=window_of([of_all_seeds(results)]),
@@ -159,8 +159,8 @@ def render(data: ReportData) -> str:
         search=results.search,
         runs_phrase=runs_phrase,
         group_phrase=group_phrase,
-        plain_phrase=plain_phrase,
-        states_among=states_among,
+        tested=table_of(results.search, results) if results.search else None,
+        happened=happened_phrase(results.search.happened) if results.search else "",
         seed=results.seed,
         totals=totals(results.search) if results.search else [],
         seeds_max=SEEDS_MAX,

@@ -155,6 +155,17 @@ class DiskCrash(msgspec.Struct, frozen=True):
     torn: bool = False
 
 
+class Child(msgspec.Struct, frozen=True):
+    """A process beside the main one of its node. They are numbered from 1 by their age, but one
+    that replaces another takes its `number`.
+    """
+
+    number: int
+    pid: int
+    name: str
+    command: str
+
+
 STRIKE_TIMEOUT_S = 10.0
 """How long a `DiskCrash` that has met its operation may take to end the program."""
 
@@ -365,12 +376,14 @@ class Programs(Protocol):
     async def stop(self, node: str) -> None:
         """Ask a node to end (SIGTERM) and wait until it has; kill it if that takes too long."""
 
-    async def kill_process(self, node: str, draw: int) -> str:
-        """Kill one process of a node other than its main process, as a lack of memory would.
+    def children(self, node: str) -> list[Child]:
+        """Return the processes of a node other than its main process; none while it is paused.
 
-        Return the name of the one that `draw` has chosen, or ``""`` at once if there is none now.
         It needs the capability ``process-kills``.
         """
+
+    def kill_child(self, node: str, child: Child) -> bool:
+        """Kill one of `children`, as a lack of memory would; return whether it was still there."""
 
     def note_empty_cut(self) -> None:
         """Record a partition that cuts no link. `World.cut` or `World.heal` must follow."""

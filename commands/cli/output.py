@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import shlex
 import sys
-import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
@@ -19,12 +18,13 @@ import msgspec
 from cluster.command_name import CALLED, as_called
 from cluster.worlds.hosts.simulator.departures import blame, listed
 from commands.cli.terminal import unguarded
+from commands.cli.tested_lines import PASS_LINES, gap_lines, with_fewer_ticks
+from commands.cli.wrapping import wrapped
 from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import alike, is_cause
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.run.circumstances import UNSYNCED, ZEROS, where_it_showed
-from harness.checkers.run.crash_facts import in_vain
 from harness.checkers.run.rejoin import REPAIRS
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
@@ -37,10 +37,8 @@ from harness.run_result import RunResult, Summary
 from harness.store import NotARunFolder, open_run
 from harness.verdict import STIMULI
 from reports.accounts import (
-    everyday_phrase,
     group_phrase,
     happened_phrase,
-    lack_phrase,
     runs_phrase,
 )
 from reports.crash_lines import crash_of_story, first_card
@@ -51,9 +49,9 @@ from reports.services import (
     cluster_phrase,
     limit_phrases,
     service_label,
-    service_name,
     services_phrase,
 )
+from reports.tested import progress_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.wording import counted, options_phrase, version_phrase, versions_phrase, zeros_phrase
 
@@ -68,7 +66,6 @@ CAUSES_SHOWN = 10
 """Further causes are shown only if they have a kept run."""
 PAGES_MAX = 40
 """For further runs of a search, `reprise report` writes the page."""
-WIDTH = 100
 _EXCUSED: Final = "  excused:   "
 """The label of the only lines that a terminal shows in grey."""
 
@@ -116,23 +113,26 @@ def print_summary(
     `all_runs` a failure, too, comes with the runs that were set aside.
     """
     summary = Summary.of(summary)
+    if summary.valid is True and summary.is_search and summary.system and not verbose:
+        _print_lines(_short_pass(summary))
+        return
     print_finding(summary)
     card = _first_card(summary)
     lines = _story_lines(card) if card else []
     if summary.losses_that_matter:
-        lines += _wrapped("  losses that matter: ", summary.losses_that_matter)
+        lines += wrapped("  losses that matter: ", summary.losses_that_matter)
     elif files := _unsynced_files(summary, card):
         lines += _not_fsynced(
             {path: summary.facts.get(NOT_FSYNCED, {}).get(path, 1) for path in files}
         )
     if not summary.losses_that_matter and (files := _unsynced_files(summary, card, ZEROS)):
-        lines += _wrapped("  zeros:     ", zeros_phrase([*dict.fromkeys(files)]))
+        lines += wrapped("  zeros:     ", zeros_phrase([*dict.fromkeys(files)]))
     lines += _sharing_hint(summary)
     if summary.how_to_separate:
         lines.append(f"  stores:    {summary.how_to_separate}")
     if len(summary.causes) > (summary.valid is False):
         lines += cause_lines(summary.causes, summary.run)
-    lines += _wrapped("  error:     ", summary.error)
+    lines += wrapped("  error:     ", summary.error)
     if card:
         lines += crash_of_story(open_run(Path(summary.run)), card)
     if card and any(line.place for line in card.lines):
@@ -147,17 +147,42 @@ def print_summary(
     if summary.passed is not None:
         passed = Summary.of(summary.passed).replace(system=summary.system)
         lines.append(f"  what the {counted(passed.seeds, 'valid seed')} showed:")
-        lines += [*guarantee_lines([passed]), *_went_through(passed)]
+        lines += [*_tested(passed), *guarantee_lines([passed])]
+        lines += _went_through(passed, verbose=verbose)
     elif summary.valid is True or verbose:
-        lines += _went_through(summary)
+        lines += _went_through(summary, verbose=verbose)
     if summary.valid is not False or verbose or all_runs:
         lines += account_lines(summary)
     lines += _promise(summary, card, verbose=verbose)
     if verbose:
         lines += _counters(summary)
         parts = [f"{name} {seconds:.1f} s" for name, seconds in summary.cpu_parts.items()]
-        lines += _wrapped("  CPU time:  ", ", ".join(parts))
+        lines += wrapped("  CPU time:  ", ", ".join(parts))
     _print_lines([*lines, f"  report:    {summary.report}"])
+
+
+def _short_pass(summary: Summary) -> list[str]:
+    """Return the pass of a system's search. Its page and ``--verbose`` have the rest."""
+    top = [_headline(summary), *_tested(summary), *finding_lines(summary)]
+    middle = [
+        *wrapped("  faults:    ", faults_phrase([summary])),
+        *wrapped("  time:      ", summary.thin.get("time", "")),
+        *_accepted_in_short([summary]),
+        *_allowed_lines(summary),
+    ]
+    # A valid trial, and a run that was cut off with nothing overdue, are only counted.
+    is_plain = all(
+        one["outcome"] == "valid" or (one["why"] == "cut off" and not one["what"])
+        for one in summary.set_aside
+    )
+    runs = [f"  runs:      {runs_phrase(summary.runs)}"] if summary.set_aside else []
+    end = [*(runs if is_plain else account_lines(summary)), *_promise(summary, is_short=True)]
+    end.append(f"  report:    {summary.report}")
+    room = PASS_LINES - len([*top, *middle, *end])
+    ticks = guarantee_lines([summary])
+    if summary.services:
+        ticks = with_fewer_ticks(ticks, room - len(gap_lines(summary, 0)))
+    return [*top, *ticks, *gap_lines(summary, room - len(ticks)), *middle, *end]
 
 
 def _print_lines(lines: Iterable[str]) -> None:
@@ -183,7 +208,7 @@ def _accepted_in_short(summaries: Sequence[Summary]) -> list[str]:
     )
     lines = [f"{_EXCUSED}{accepted_phrase(groups)}{repaired} (see the report, or --verbose)"]
     for known in dict.fromkeys(group["known"] for group in groups if not group["entries"]):
-        lines += _wrapped(" " * len(_EXCUSED), known)
+        lines += wrapped(" " * len(_EXCUSED), known)
     for group in groups:
         if group.get("rough_entry"):
             lines += _entry_lines(group)
@@ -202,7 +227,7 @@ def _accepted_lines(summary: Summary) -> list[str]:
     lines = []
     for group in summary.accepted:
         lines += _entry_lines(group)
-        lines += _wrapped("    known:   ", group["known"])
+        lines += wrapped("    known:   ", group["known"])
         if summary.is_search:
             kept = f"; kept: {group['run']}" if group["run"] else ""
             lines.append(f"    in {counted(group['runs'], 'run')}{kept}")
@@ -221,7 +246,7 @@ def _allowed_lines(summary: Summary) -> list[str]:
         lines.append(f"  allowed:   {counted(exits, 'exit')} {when}")
     for message, count in sorted(summary.facts.get(EXCUSED_MESSAGES, {}).items()):
         service, colon, words = message.partition(": ")
-        lines += _wrapped(f"    {count:,} of ", f"{service_label(summary, service)}{colon}{words}")
+        lines += wrapped(f"    {count:,} of ", f"{service_label(summary, service)}{colon}{words}")
     return lines
 
 
@@ -229,10 +254,10 @@ def _how_to_accept(summary: Summary) -> list[str]:
     """Return the entries for the causes of a failure. None is wrapped, so that it can be copied."""
     groups = summary.causes or groups_of_run(summary, accepted=False)
     known = dict.fromkeys(group["known"] for group in groups)
-    lines = [line for words in known for line in _wrapped("  known:     ", words)]
+    lines = [line for words in known for line in wrapped("  known:     ", words)]
     entries = [entry for group in groups for entry in group["entries"]]
     if entries:
-        lines += _wrapped(
+        lines += wrapped(
             "  accept:    ",
             "to tolerate this bug and search on for others, give --accept FILE --accept-all, "
             "or write into that file:",
@@ -249,35 +274,21 @@ def _sharing_hint(summary: Summary) -> list[str]:
     workload = Finding.of(summary.evidence[0]).workload if summary.evidence else ""
     if not (is_trial and workload):
         return []
-    return _wrapped(
+    return wrapped(
         "  together:  ",
         f"nothing shows that shared data explains this. If your client gives {workload} and "
         f'another workload one table, add shares_data = ["{workload}"] to your system',
     )
 
 
-def _went_through(summary: Summary) -> list[str]:
-    never = summary.never or in_vain(summary.facts)  # a single run has no such list
-    others = [words for words in never if words not in summary.never_yet]
+def _went_through(summary: Summary, *, verbose: bool) -> list[str]:
     return [
-        *_wrapped("  faults:    ", faults_phrase([summary])),
-        *_wrapped("  cluster:   ", cluster_phrase([summary])),
-        *_everyday_lines(summary),
-        *_wrapped("  time:      ", summary.thin.get("time", "")),
-        *_wrapped("  rests on:  ", happened_phrase(summary.happened)),
-        *(line for words in summary.never_yet for line in _wrapped("  never yet: ", words)),
-        *(line for words in others for line in _wrapped("  never:     ", words)),
+        *wrapped("  faults:    ", faults_phrase([summary])),
+        *wrapped("  cluster:   ", cluster_phrase([summary])),
+        *gap_lines(summary, None if verbose else PASS_LINES),
+        *wrapped("  time:      ", summary.thin.get("time", "")),
+        *wrapped("  happened:  ", happened_phrase(summary.happened) if verbose else ""),
     ]
-
-
-def _everyday_lines(summary: Summary) -> list[str]:
-    lines: list[str] = []
-    rows = [(service_name(summary, name), faults) for name, faults in summary.everyday.items()]
-    width = max((len(service) for service, _ in rows), default=0)
-    for service, faults in rows:
-        label = "" if lines else "tried:"
-        lines += _wrapped(f"  {label:<11}{service:<{width}}  ", everyday_phrase(faults))
-    return lines
 
 
 def account_lines(summary: Summary) -> list[str]:
@@ -285,9 +296,9 @@ def account_lines(summary: Summary) -> list[str]:
     if not summary.set_aside:
         return []
     heading = f"{runs_phrase(summary.runs)}. These do not count as seeds:"
-    lines = _wrapped("  runs:      ", heading)
+    lines = wrapped("  runs:      ", heading)
     for group in summary.set_aside:
-        lines += _wrapped(f"  {group['runs']:>8,}   ", group_phrase(group))
+        lines += wrapped(f"  {group['runs']:>8,}   ", group_phrase(group))
         if group["run"]:
             lines.append(f"  {'':>8}   kept: {group['run']}")
     return lines
@@ -296,10 +307,12 @@ def account_lines(summary: Summary) -> list[str]:
 def print_finding(results: Mapping[str, Any]) -> None:
     """Print the verdict of a run or search with its findings, or with what it proved."""
     summary = Summary.of(results)
-    thin = _wrapped("  thin:      ", lack_phrase(summary.thin))
-    click.echo(
-        "\n".join([_headline(summary), *thin, *finding_lines(summary), *guarantee_lines([summary])])
-    )
+    lines = [_headline(summary), *_tested(summary), *finding_lines(summary)]
+    click.echo("\n".join([*lines, *guarantee_lines([summary])]))
+
+
+def _tested(summary: Summary) -> list[str]:
+    return wrapped("  tested:    ", progress_phrase(summary) if summary.valid is True else "")
 
 
 def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str = "") -> None:
@@ -323,8 +336,8 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str 
         lines = [f"UNKNOWN  {runs[0].workload}: stopped early; passed only with {where}"]
     else:
         lines = [f"passed only with {where}:"]
-    lines += [*guarantee_lines(runs), *_wrapped("  faults:    ", faults_phrase(runs))]
-    lines += _wrapped("  cluster:   ", cluster_phrase(runs))
+    lines += [*guarantee_lines(runs), *wrapped("  faults:    ", faults_phrase(runs))]
+    lines += wrapped("  cluster:   ", cluster_phrase(runs))
     lines += _accepted_in_short(runs)
     lines += [line for one in runs for line in _allowed_lines(one)]
     lines += _promise(runs[0], verbose=False)
@@ -360,8 +373,8 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
             cap = f"; {CAPPED}" if is_capped(results, checker) else ""
             text += f" (and {len(kind.others):,} more like it{cap})"
         if is_cause(kind.first):
-            lines += _wrapped("  broken:    ", kind.first.meaning)
-        lines += _wrapped("  ! ", text)
+            lines += wrapped("  broken:    ", kind.first.meaning)
+        lines += wrapped("  ! ", text)
     if followers:
         lines.append(f"  ! with {counted(len(followers), 'consequence')} in the report")
     if more := len(kinds[shown:]):
@@ -382,13 +395,8 @@ def _broken_checkers(results: RunResult) -> list[str]:
     for name, checker in results.checkers.items():
         for found in map(Finding.of, checker.evidence[:1]):
             if checker.valid == "unknown" and found.blocks_pass and not found.invariant:
-                lines += _wrapped("  ! ", f"{name}: {summary_of(found)}")
+                lines += wrapped("  ! ", f"{name}: {summary_of(found)}")
     return lines
-
-
-def _wrapped(label: str, text: str) -> list[str]:
-    lines = textwrap.wrap(text, WIDTH - len(label), break_long_words=False, break_on_hyphens=False)
-    return [(" " * len(label) if number else label) + line for number, line in enumerate(lines)]
 
 
 def _counters(summary: Summary) -> list[str]:
@@ -441,25 +449,31 @@ def _not_fsynced(files: Mapping[str, int]) -> list[str]:
     return [f"  changes that were not fsynced at a power loss: {shown}{more}"]
 
 
-def _promise(summary: Summary, card: Card | None = None, *, verbose: bool) -> list[str]:
-    """Return what a system was checked against, and the limits of any run."""
+def _promise(
+    summary: Summary, card: Card | None = None, *, verbose: bool = False, is_short: bool = False
+) -> list[str]:
+    """Return what a system was checked against, and the limits of any run. If it `is_short`, what
+    follows from the system's description is left out.
+    """
     if not summary.disk_rule:
         return _limits(summary)
     options = options_phrase(summary.system_options)
     versions = versions_phrase(summary.versions)
     source = f", {summary.promise_source}" if summary.promise_source else ""
     program = f"; {version_phrase(summary.program)}" if summary.program else ""
+    services = services_phrase(summary)
+    disk = (
+        "a power loss drops all or part of what was not fsynced; "
+        f"the model is {summary.disk_rule}{'' if summary.zeros else ' without zeros'}"
+    )
     aside = ", ".join(summary.stepped_aside) if verbose else ""
     return [
         *([f"  options:   {options}"] if options else []),
         *([f"  promise:   {summary.promise}{source}{program}"] if summary.promise else []),
         *([f"  versions:  {versions}"] if versions else []),
-        *([f"  services:  {services}"] if (services := services_phrase(summary)) else []),
+        *([f"  services:  {services}"] if services and not is_short else []),
         *_limits(summary),
-        (
-            "  disk:      a power loss drops all or part of what was not fsynced; "
-            f"the model is {summary.disk_rule}{'' if summary.zeros else ' without zeros'}"
-        ),
+        *([f"  disk:      {disk}"] if not is_short else []),
         *_departures(summary),
         *([f"  limit:     {summary.may_not_repeat}"] if summary.may_not_repeat else []),
         *(
@@ -482,8 +496,8 @@ def _limits(summary: Summary) -> list[str]:
 def _departures(summary: Summary) -> list[str]:
     """Return what the simulator has ignored; without a verdict also what it has refused."""
     if summary.world == "sim" and summary.valid == UNKNOWN:
-        return _wrapped("  limit:     ", blame(summary.refused, summary.ignored))
-    return _wrapped("  ignored:   ", listed(summary.ignored))
+        return wrapped("  limit:     ", blame(summary.refused, summary.ignored))
+    return wrapped("  ignored:   ", listed(summary.ignored))
 
 
 def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> list[str]:

@@ -10,12 +10,12 @@ so they come first.
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable
-from glob import escape
 from typing import Final, get_args
 
 import msgspec
 
 from cluster.ledger import LedgerRecord
+from cluster.worlds.disks.file_kinds import file_kind
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import DiskOperation
 
@@ -38,20 +38,6 @@ _OPERATIONS: Final = frozenset(get_args(DiskOperation))
 
 Step = tuple[str, str]
 """An operation and a pattern for its files, or `LOG` and a regular expression."""
-
-
-def file_kind(path: str) -> str:
-    """Return a pattern for files of the same kind: numbers and other generated names may differ,
-    and only the last part of the path that says something counts.
-    """
-    parts = [
-        re.sub(r"\d+", "*", re.sub(r"(?=\w*\d)[A-Za-z0-9]{10,}", "*", escape(part)))
-        for part in path.split("/")
-    ]
-    first = len(parts) - 1
-    while first > 0 and not re.search(r"\w", parts[first]):
-        first -= 1
-    return "/".join([*(["*"] if first else []), *parts[first:]])
 
 
 def line_kind(line: str) -> str:

@@ -1,156 +1,238 @@
-"""The faults that production brings each service of an application, as a list of episodes. Pure.
+"""The entries of the list of faults that a search works through, and their order. Pure.
 
-An *entry* is one fault at one service. It ends when the application has done its earlier work, so
-that the next entry cannot cure what this one has left stuck.
+An *entry* is one fault at one service or role, perhaps at a place where it was seen to come.
+`nemesis.episodes.entry_steps` makes an episode of it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from functools import partial
-from typing import Any, Final, NamedTuple
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
 
 from cluster.node_names import service_of
-from harness.checkers.run.episode_facts import ENTRY, NO_FAULT, entry_name
-from harness.generator import Context, Generatorish, RandomSource, nemesis, once
-from nemesis.episodes.schedule import Author, Scope, Steps
-from nemesis.episodes.steps import EPISODE
-from nemesis.targets import shuffled
+from harness.list_entries import (
+    BUSY,
+    CATCHING_UP,
+    IDLE,
+    RUNNING,
+    SERVING,
+    STARTING,
+    STARTING_CLEANLY,
+    ChildPlace,
+    FilePlace,
+    Place,
+    entry_name,
+    place_from,
+    target_name,
+)
+from nemesis.episodes.random_names import with_random_names_joined
+from nemesis.episodes.schedule import Scope
 
 EVERYDAY: Final = "everyday faults"
 """The kind of run whose episodes are entries."""
 
-MESSAGE_CRASHES: Final = 6
-"""An entry crashes a service at so many kinds of message. The others get a later turn."""
-BURST_S: Final = 1.5
-"""A service is made busy with the operations of so many seconds at once."""
-IDLE_MS: Final = 500
-"""After so long without a write, a service has nothing left to do."""
-POWER_OFF_MS: Final = 500
 OUTAGE_MIN_S: Final = 3.0
 """A pause or a partition is at least longer than the usual timeout of clients."""
-CLIENTS_NOTICE: Final = 4
-"""The entries of a service with clients wait as if they took so many times as long. A client learns
-that its request may be half done, but what a worker leaves half done was acknowledged long ago.
+LATER: Final = 4
+"""An entry that promises little waits as if it took so many times as long."""
+ABSENCE_S, FAILOVER_S = 1.5, 1.5
+"""What a place costs more if its node must first be away, and if that is one of a cluster."""
+_RANDOM_NAMES_MIN: Final = 3
+_OF_THE_LOAD: Final = 10
+"""The load goes on during maintenance. An operation is taken for the load's, unless the most
+frequent one comes so many times as often.
 """
+_CHANGES_FIRST: Final = ("rename", "truncate", "unlink", "link", "create", "write")
+"""Of equally rare operations, those come first that replace or destroy something."""
+
+Seen = Mapping[str, Mapping[str, int]]
+"""Target -> place -> how often it came there."""
 
 
 class Fault(NamedTuple):
     """`verb` makes it, if the service may have all of `needs`. It takes about `cost_s`, apart from
-    the outage if it `outlasts_leases`.
+    its outages. These last `outage_s` if it has any, or longer than the system's leases.
     """
 
     name: str
     verb: str
     needs: tuple[str, ...]
     cost_s: float
-    outlasts_leases: bool = False
+    outage_s: float = 0.0
     turns: int = 1
     """A cheap fault strikes again, because even a busy worker may be between two jobs."""
 
 
-_AT_MESSAGE: Final = "crash-at-next-message"
-BURST: Final = Fault(NO_FAULT, "burst", (), 1)
-PARTITION: Final = Fault("partition", "cut", ("cut",), 3, outlasts_leases=True)
+AT_MESSAGE: Final = "crash-at-next-message"
+BURST: Final = Fault("burst", "burst", (), 1)
+MAINTENANCE: Final = Fault("maintenance", "maintain", (), 1)
+MISSED_WRITES: Final = Fault("missed writes", "cut", ("cut",), 4)
+IDLE_RESTARTS: Final = Fault("two idle restarts", "kill", ("kill", "hold-writes"), 4)
+WRONG_CLOCK: Final = Fault("wrong clock", "jump-clock", ("jump-clock",), 4)
+KILL: Final = Fault("kill", "kill", ("kill",), 6)
+LONG_OUTAGE: Final = Fault("long outage", "kill", ("kill",), 3, outage_s=10.0, turns=2)
+"""Work that a kill has left half done is taken up when others may have forgotten it."""
+PARTITION: Final = Fault("partition", "cut", ("cut",), 3, outage_s=OUTAGE_MIN_S)
 POWER_LOSS: Final = Fault("power loss", "power", ("power",), 5)
+MESSAGE_CRASHES: Final = Fault("crashes at messages", AT_MESSAGE, ("kill", AT_MESSAGE), 4)
 OF_OWN_SERVICES: Final = (
     Fault("clean stop", "stop", ("stop",), 3, turns=2),
-    Fault("crashes at messages", _AT_MESSAGE, ("kill", _AT_MESSAGE), 4),
+    MESSAGE_CRASHES,
     Fault("kill of one process", "kill-process", ("kill", "kill-process"), 3, turns=2),
-    Fault("kill", "kill", ("kill",), 6),
-    Fault("long pause", "pause", ("pause",), 0, outlasts_leases=True),
+    KILL,
+    Fault("long pause", "pause", ("pause",), 0, outage_s=OUTAGE_MIN_S),
 )
 OF_DEPENDENCIES: Final = (
     Fault("restart", "stop", ("stop",), 4),
     POWER_LOSS,
-    Fault("lost replies", _AT_MESSAGE, ("kill", _AT_MESSAGE), 5),
+    Fault("lost replies", AT_MESSAGE, ("kill", AT_MESSAGE), 5),
     PARTITION,
 )
+OF_ALL_NODES: Final = (BURST, MAINTENANCE, IDLE_RESTARTS, MESSAGE_CRASHES, WRONG_CLOCK)
+"""These are not for a role."""
+
+CRASHES_AT_FILES: Final = (
+    Fault("kill", "kill", ("kill", "arm"), 1.5),
+    Fault("power loss", "power", ("power", "arm"), 1.5),
+)
+FULL_DISK: Final = Fault("full disk", "fail-disk", ("arm-error", "kill"), 3)
+FAILING_DISK: Final = Fault("failing disk", "fail-disk", ("arm-error", "power"), 3)
+"""A failed sync ends with a reboot, so only systems that survive a power loss get one."""
+KILL_OF_CHILD: Final = Fault("kill", "kill-child", ("kill", "kill-process"), 2, turns=2)
 
 
 class Target(NamedTuple):
-    """A service, with what episodes may do to it."""
+    """A service or one `role` in it, with what episodes may do to it."""
 
     scope: Scope
     is_dependency: bool = False
     has_clients: bool = False
-
-
-class Entry(NamedTuple):
-    """One `fault` at one service, in a system whose leases end within `settle_s`."""
-
-    target: Target
-    fault: Fault
-    settle_s: float = 0.0
+    is_worker: bool = False
+    role: str = ""
 
     @property
     def name(self) -> str:
         """Its name in scenarios and results."""
-        return entry_name(service_of(self.target.scope.nodes[0]), self.fault.name)
+        return target_name(service_of(self.scope.nodes[0]), self.role)
+
+    def allows(self, fault: Fault) -> bool:
+        """Return whether it may have `fault`."""
+        return {*fault.needs} <= {*self.scope.verbs}
+
+
+class Entry(NamedTuple):
+    """One `fault` at one target, in a system whose leases end within `settle_s`."""
+
+    target: Target
+    fault: Fault
+    settle_s: float = 0.0
+    place: Place | None = None
+
+    @property
+    def name(self) -> str:
+        """Its name in scenarios and results."""
+        return entry_name(self.target.name, self.fault.name, self.place)
 
     @property
     def outage_s(self) -> float:
         """How long the service is away on purpose."""
-        return max(OUTAGE_MIN_S, self.settle_s + 1) if self.fault.outlasts_leases else 0.0
+        return max(self.fault.outage_s, self.settle_s + 1) if self.fault.outage_s else 0.0
+
+    @property
+    def needs_absence(self) -> bool:
+        """Whether its node must be away before it can come to the place."""
+        phase = self.place.phase if isinstance(self.place, FilePlace) else ""
+        return phase in (STARTING, STARTING_CLEANLY, CATCHING_UP)
 
     @property
     def cost_s(self) -> float:
         """About how long it takes where programs start quickly."""
-        return self.fault.cost_s + self.outage_s
+        cost_s = (
+            self.fault.cost_s + self.fault.turns * self.outage_s + ABSENCE_S * self.needs_absence
+        )
+        return cost_s + FAILOVER_S * bool(self.place and self.target.scope.fails_over)
 
 
-def entries_of(target: Target, faults: Collection[Fault], settle_s: float) -> list[Entry]:
-    """Return an entry for each of `faults` that the service may have."""
-    return [Entry(target, one, settle_s) for one in faults if {*one.needs} <= {*target.scope.verbs}]
+def entries_at_places(target: Target, seen: Seen) -> Iterator[Entry]:
+    """Yield the entries for the places that were `seen`, the most promising places first."""
+    counts = {place_from(words): count for words, count in seen.get(target.name, {}).items()}
+    at_files = {place: count for place, count in counts.items() if isinstance(place, FilePlace)}
+    places = _rare_first(with_random_names_joined(at_files, _RANDOM_NAMES_MIN))
+    entries = [Entry(target, fault, place=one) for one in places for fault in CRASHES_AT_FILES]
+    for fault, operation in ((FULL_DISK, "write"), (FAILING_DISK, "fsync")):
+        entries += [
+            Entry(target, fault, place=one) for one in _one_for_each_file(places, operation)
+        ]
+    for number in sorted({one.number for one in counts if isinstance(one, ChildPlace)}):
+        entries += [Entry(target, KILL_OF_CHILD, place=ChildPlace(number, m)) for m in (BUSY, IDLE)]
+    for entry in entries:
+        # Where each start is awaited, one that fails with its disk would hold up the nemesis.
+        fails_at_start = entry.needs_absence and entry.fault in (FULL_DISK, FAILING_DISK)
+        may_block = fails_at_start and not target.scope.starts_in_parts
+        if target.allows(entry.fault) and not may_block:
+            yield entry
+
+
+def _rare_first(counts: Counter[FilePlace]) -> list[FilePlace]:
+    """Return the places that are worth a turn of their own. Logs are cut and snapshots are made at
+    the rare ones.
+    """
+    totals: Counter[tuple[str, str]] = Counter()
+    for place, count in counts.items():
+        totals[place.operation, place.files] += count
+
+    most = max((count for place, count in counts.items() if place.phase == SERVING), default=0)
+
+    def is_own(place: FilePlace) -> bool:
+        if place.phase.startswith(RUNNING):
+            return _OF_THE_LOAD * counts[place._replace(phase=SERVING)] <= most
+        return place.phase != STARTING_CLEANLY or not counts[place._replace(phase=STARTING)]
+
+    def rank(place: FilePlace) -> tuple[int, int, FilePlace]:
+        change = (*_CHANGES_FIRST, place.operation).index(place.operation)
+        return totals[place.operation, place.files].bit_length(), change, place
+
+    return sorted(filter(is_own, counts), key=rank)
+
+
+def _one_for_each_file(places: Sequence[FilePlace], operation: str) -> list[FilePlace]:
+    """Return for each kind of file the place of `operation` that is the easiest to come to."""
+    found: dict[str, FilePlace] = {}
+    for place in places:
+        if place.operation == operation:
+            found[place.files] = min(found.get(place.files, place), place, key=_effort)
+    return [*found.values()]
+
+
+def _effort(place: FilePlace) -> tuple[bool, bool]:
+    return place.phase != SERVING, not place.phase.startswith(RUNNING)
 
 
 def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
-    """Return `entries` in the order in which a search tries them."""
+    """Return `entries` in the order in which a search tries them.
+
+    Each further place of a fault waits longer than the one before, so that a program with many
+    files still gets its other faults soon.
+    """
+    with_files = {one.target.name for one in entries if isinstance(one.place, FilePlace)}
+    turns: Counter[tuple[str, Fault, bool]] = Counter()
 
     def weight(entry: Entry) -> float:
-        is_noticed = entry.target.has_clients and entry.fault != BURST
-        return entry.cost_s * (CLIENTS_NOTICE if is_noticed else 1)
+        target, fault = entry.target, entry.fault
+        if entry.place:
+            turns[target.name, fault, entry.needs_absence] += 1
+            return entry.cost_s * (2 * turns[target.name, fault, entry.needs_absence] - 1)
+        if fault in (BURST, MAINTENANCE, MISSED_WRITES):  # they show the places
+            return 1
+        has_starts = target.name in with_files and target.role != "leader"
+        if fault in (KILL, IDLE_RESTARTS) and has_starts:  # and these the places of a start
+            return entry.cost_s / 2
+        if fault == LONG_OUTAGE:  # it is late enough by its cost
+            return entry.cost_s
+        # A client learns that its request may be half done, but what a worker leaves half done was
+        # acknowledged long ago.
+        is_later = target.has_clients or fault in (IDLE_RESTARTS, WRONG_CLOCK)
+        return entry.cost_s * (LATER if is_later else 1)
 
     return sorted(entries, key=weight)
-
-
-def draw_entry(entry: Entry, node: str, rate_hz: float, random: RandomSource) -> Steps:
-    """Return the steps of `entry`. A fault of an own service hits `node`, and its peers go on."""
-    author, verb = Author(entry.target.scope, random), entry.fault.verb
-    operations = max(2, round(BURST_S * rate_hz))
-    if entry.fault == BURST:
-        return [f"burst {2 * operations}", "await-work"]
-    if verb == _AT_MESSAGE:
-        crashes = [f"{verb} all kill {author.seed()}" for _ in range(MESSAGE_CRASHES)]
-        restart = ["restore all", "await-writes 1"]
-        return [*(step for crash in crashes for step in (crash, *restart)), "await-work"]
-    fault = [f"{verb} {'all' if entry.target.is_dependency else node}"]
-    if verb == "kill-process":
-        fault = [f"{verb} all {author.seed()}"]
-    if outage_ms := POWER_OFF_MS if entry.fault == POWER_LOSS else round(1000 * entry.outage_s):
-        fault.append(f"sleep {outage_ms}")
-    # A server is busy during the burst, and work in the background only a moment later.
-    is_in_burst = entry.target.has_clients and author.pick(True, False)
-    busy = [f"burst {operations}", *([] if is_in_burst else ["await-busy"])]
-    idle = ["hold-writes", f"sleep {IDLE_MS}"]
-    # Own services lose the work that they hold. Users of a dependency get stuck while they wait,
-    # and its lost replies strike them at work anyway.
-    usual, other = (idle, busy) if entry.target.is_dependency else (busy, idle)
-    moments = [usual] * entry.fault.turns + author.pick([], [], [other])
-    return [step for moment in moments for step in (*moment, *fault, "await-work")]
-
-
-def everyday_episodes(entries: Sequence[Entry], rate_hz: float) -> Generatorish:
-    """Return one episode for each of `entries`, under a load of `rate_hz`."""
-
-    def draw(entry: Entry, context: Context) -> dict[str, Any]:
-        order = shuffled(context, entry.target.scope.nodes)
-        value = {
-            ENTRY: entry.name,
-            "steps": draw_entry(entry, order[0], rate_hz, context.random),
-            "order": order,
-            "end_ns": entry.target.scope.end_ns,
-        }
-        return {"f": EPISODE, "value": value}
-
-    return nemesis([once(partial(draw, entry)) for entry in entries])

@@ -91,6 +91,17 @@ class Faults:
         """Return the members that no fault keeps from serving."""
         return [one for one in self.members if one not in self.out and self.world.running(one)]
 
+    def has_ended(self) -> bool:
+        """Return whether a member has ended that was not taken out: at an armed crash, or by
+        itself.
+        """
+        return any(one not in self.out and not self.world.running(one) for one in self.members)
+
+    def with_errors(self) -> list[str]:
+        """Return those of the nodes whose disks were made to fail last that have got an error."""
+        errors = cast("Programs", self.world).disk_errors
+        return [node for node, count in self.errors_before.items() if errors(node) > count]
+
     def has_majority(self) -> bool:
         """Return whether more than half of the members may serve, or one of two, between
         which another service can decide.
@@ -290,14 +301,20 @@ class Faults:
         if "moments" in self.world.capabilities:
             cast("Moments", self.world).hold_message(())
 
-    async def restore(self, nodes: Sequence[str]) -> list[str]:
+    async def rejoin(self, nodes: Sequence[str]) -> None:
+        """Let `nodes` take part again while their disks still fail."""
+        await self.restore(nodes, repairs=False)
+        for node in [node for node in nodes if node in self.failing]:
+            cast("Programs", self.world).keep_down(node)
+
+    async def restore(self, nodes: Sequence[str], *, repairs: bool = True) -> list[str]:
         """Let `nodes` take part again; return those that were started."""
         ways = {node: self.out.pop(node) for node in nodes if node in self.out}
         if self._cuts.restore([*ways]):
             await self.set_links()
         for node in ways:
             await self.world.resume(node)
-        await self._repair_disks(nodes)
+        await self._repair_disks(nodes if repairs else ())
         down = [node for node in nodes if not self.world.running(node)]
         await self._heal_disks(down)
         if isinstance(self.world, Programs):

@@ -38,7 +38,9 @@ MAINTENANCE_MAX: Final = 2
 CLOCK_ERRORS_MS: Final = (2_000, 60_000, 3_600_000)
 
 
-class _ProgramAuthor(Author):
+class ProgramAuthor(Author):
+    """Has a method for each opening of its own."""
+
     def cut_off(self) -> str:
         """Draw a fault, mostly one that leaves a leader running with writes that it
         cannot commit.
@@ -427,16 +429,17 @@ OPENINGS: Final = possible_openings(
 
 def draw_program_episode(opening: str, scope: Scope, random: RandomSource) -> Steps:
     """Return the steps of an episode. Openings with many faults get no more."""
-    if opening in vars(_ProgramAuthor):
-        steps = [*getattr(_ProgramAuthor(scope, random), opening)(), "await-calm"]
+    if opening in vars(ProgramAuthor):
+        steps = [*getattr(ProgramAuthor(scope, random), opening)(), "await-calm"]
     else:
         steps = Author(scope, random).episode(opening)
     if scope.awaits_work:
         steps = ["await-work" if step == "await-calm" else step for step in steps]
-    return [_with_writes_max(step, scope.writes_max) for step in steps]
+    return [with_writes_max(step, scope.writes_max) for step in steps]
 
 
-def _with_writes_max(step: str, most: int) -> str:
+def with_writes_max(step: str, most: int) -> str:
+    """Return `step`, which waits for no more writes than `most`; 0: no limit."""
     verb, _, count = step.partition(" ")
     return f"{verb} {min(most, int(count))}" if most and verb == "await-writes" else step
 

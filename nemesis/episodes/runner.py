@@ -18,6 +18,7 @@ from cluster.worlds.run_settings import rules_of, settings_of
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import (
+    DiskCrashes,
     DiskFaults,
     FileDamage,
     FileFaults,
@@ -25,18 +26,20 @@ from cluster.worlds.world import (
     Programs,
     World,
 )
-from harness.checkers.run.episode_facts import ENTRY, OVERDUE
+from harness.checkers.run.episode_facts import ENTRY, OVERDUE, PLACES
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
+from nemesis.episodes.child_steps import ChildSteps
 from nemesis.episodes.course import Course
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import MS_NS, Faults
 from nemesis.episodes.message_steps import MessageSteps
+from nemesis.episodes.place_watch import PlaceWatch
 from nemesis.episodes.refusals import Refusals, Refused
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
-from nemesis.episodes.waits import Clients, Patience, wait_until
+from nemesis.episodes.waits import REACTION_NS, Clients, Patience, wait_until
 from nemesis.episodes.work_steps import WorkSteps
 from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.package import ListedNemesis
@@ -49,10 +52,6 @@ WORK_NS: Final = {True: 3 * SECOND_NS, False: SECOND_NS}
 maintenance operation, a crash point), by whether the nodes are other people's programs.
 """
 CALM_WRITES: Final = 10
-REACTION_NS: Final = 300 * MS_NS
-"""How long a node has to end or go on after an error of its disk, and again once that is healed;
-also how long its recovery may go on after it has begun to serve.
-"""
 LEAD_TRIES: Final = 2
 LONG_OUTAGE_NS: Final = 2 * SECOND_NS
 
@@ -108,6 +107,9 @@ class EpisodeNemesis(ListedNemesis):
                 world, self._clients, self._refusals, self._make_crashes
             )
         done = await self._runners[service].run(operation.value)
+        for runner in self._runners.values():
+            for target, places in runner.places.take().items():
+                done.setdefault(PLACES, {})[target] = places
         return operation.completed("info", {**operation.value, **done})
 
     async def undo(self, world: World) -> None:
@@ -142,7 +144,9 @@ class _Runner:
         self._crash_wait_ns = 0
         self._maintaining = 0
         self._messages = MessageSteps(self._faults, self._course, self._work_ns)
-        self._work = WorkSteps(world, clients, self._course)
+        self._work = WorkSteps(self._faults, clients, self._course)
+        self._children = ChildSteps(self._faults, self._course)
+        self.places = PlaceWatch(self._faults)
         self._signals, self._settings = signals_of(world), settings_of(world)
         self._end_ns = 0
 
@@ -159,6 +163,8 @@ class _Runner:
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
+        if ENTRY in value and rules_of(self._world).lists_places:
+            await self.places.begin()
         while self._course.coming:
             text = self._course.coming.popleft()
             if self._makes_no_more_faults() and self._course.coming:
@@ -198,30 +204,16 @@ class _Runner:
             self._course.saw(
                 f"{verb} {','.join(arguments[0][:1] if verb == 'lead' else arguments[0])}"
             )
+        self.places.before(verb, *arguments)
         await self._method(verb)(*arguments)
+        self.places.after(verb)
 
     def _method(self, verb: str) -> Any:
         name = verb.replace("-", "_")
-        parts = (self, self._messages, self._work, self._crashes, self._faults)
+        parts = (self, self._messages, self._work, self._children, self._crashes, self._faults)
         return next(getattr(part, name) for part in parts if hasattr(part, name))
 
     # -- faults ------------------------------------------------------------------------------------
-
-    async def kill_process(self, nodes: list[str], seed: str) -> None:
-        """Kill one process beside the main one. A child may live for a single job only."""
-
-        async def has_killed() -> bool:
-            for node in nodes:
-                if name := await cast("Programs", self._world).kill_process(node, int(seed)):
-                    self._faults.note([node])
-                    self._course.saw(f"the process {name} of {node} was killed")
-                    return True
-            return False
-
-        if await wait_until(self._world, has_killed, REACTION_NS):
-            await self._world.sleep(REACTION_NS)
-        else:
-            self._course.saw("no node has a second process")
 
     async def heal_disk(self, nodes: list[str]) -> None:
         """Let the nodes go on with good disks, if they do; restoring them still restarts them."""
@@ -340,13 +332,16 @@ class _Runner:
 
     # -- waits -------------------------------------------------------------------------------------
 
-    async def await_crash(self) -> None:
+    async def await_crash(self, time_ms: str = "") -> None:
         limit_ns, self._crash_wait_ns = self._crash_wait_ns or self._work_ns, 0
         recovering, self._crashes.recovering = self._crashes.recovering, []
         if recovering:
             limit_ns = min(limit_ns, self._work_ns)
             self._clients.count_from(self._world.now_ns())
-        struck = await self._crashes.await_crash(limit_ns, self._recovered(recovering))
+        is_too_late = self._recovered(recovering)
+        if time_ms:
+            limit_ns, is_too_late = int(time_ms) * MS_NS, self._makes_no_more_faults
+        struck = await self._crashes.await_crash(limit_ns, is_too_late)
         self._course.done["struck"] |= struck
         for node, step in struck.items():
             self._course.saw(f"{node} crashed at the {step}", "crash points")
@@ -363,20 +358,27 @@ class _Runner:
 
         return recovered
 
-    async def await_error(self) -> None:
+    async def await_error(self, time_ms: str = "") -> None:
         """Wait until a failing disk has returned an error, and then for the node's reaction."""
+        faults = self._faults
         limit_ns, self._crash_wait_ns = self._crash_wait_ns or self._work_ns, 0
-        before, self._faults.errors_before = self._faults.errors_before, {}
-
-        def met() -> list[str]:
-            errors = cast("Programs", self._world).disk_errors
-            return [node for node, count in before.items() if errors(node) > count]
-
-        if before and await wait_until(self._world, met, limit_ns):
-            await self._await_reaction([*before])
-            for node in met():
+        limit_ns = int(time_ms) * MS_NS if time_ms else limit_ns
+        if faults.errors_before and await wait_until(self._world, faults.with_errors, limit_ns):
+            await self._await_reaction([*faults.errors_before])
+            for node in faults.with_errors():
                 what = "goes on" if self._world.running(node) else "has ended"
                 self._course.saw(f"{node} {what} after an error of its disk", "disk errors")
+        faults.errors_before = {}
+
+    async def await_ready(self, nodes: list[str]) -> None:
+        """Wait until the nodes serve, or have met an armed crash or an error of their disk."""
+        crashed_at = cast("DiskCrashes", self._world).crashed_at
+
+        def is_excused() -> bool:
+            return any(map(crashed_at, nodes)) or bool(self._faults.with_errors())
+
+        late = await outage(self._world, until_ready(self._world, nodes, is_excused))
+        self._course.done["not_ready"] = dict(late)
 
     async def _await_reaction(self, nodes: list[str]) -> None:
         """Wait a moment for `nodes` to end, or for further acknowledged writes."""
@@ -448,13 +450,19 @@ class _Runner:
         if not self._is_stuck() and not await self._work.earlier_work_is_done():
             self._course.saw("earlier work is not done, so no further fault begins", OVERDUE)
             self._course.done["is_overdue"] = True
+        if not self._is_stuck():
+            await self.places.all_serve()
 
     async def await_calm(self, *, of_all_workloads: bool = False) -> None:
         """Undo all faults, and wait until clients succeed again at every node."""
         faults, clients = self._faults, self._clients
         await self._crashes.disarm()
+        if not self._course.done["struck"]:  # no entry brings about the start after such a crash
+            self.places.restoring()
         await self.restore(faults.members)
         await faults.undo()
+        if self.places.starting_servers():  # or the first writes would be taken for their start
+            await faults.hold_writes()
         await faults.follow_members()
         whole = [node for node in faults.members if node not in faults.damaged]
         if isinstance(self._world, Programs):
@@ -463,6 +471,7 @@ class _Runner:
             )
             if self._course.done["not_ready"]:
                 return
+        self.places.all_are_ready()
         calm_ns = self._world.now_ns()
         serving = whole if self._serve_everywhere else []
         if self._refusals is not None:

@@ -11,6 +11,10 @@ from harness.history.operation import NEMESIS, REVISION, Operation
 from harness.history.promised import is_call, is_read
 
 POLL_NS: Final = SECOND_NS // 50
+REACTION_NS: Final = 3 * SECOND_NS // 10
+"""How long a node has to end or go on after the death of a child or an error of its disk, and again
+once that is healed; also how long its recovery may go on after it has begun to serve.
+"""
 
 
 async def wait_until(

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from cluster.worlds.run_settings import settings_of
+from cluster.worlds.run_settings import rules_of, settings_of
 from cluster.worlds.run_signals import signals_of
 from cluster.worlds.time_spent import BACKLOG
-from cluster.worlds.world import World
 from harness.generator import SECOND_NS
 from nemesis.episodes.course import Course
+from nemesis.episodes.faults import Faults
 from nemesis.episodes.waits import Clients, wait_until
 
 BURST_GAP_NS: Final = SECOND_NS // 500
@@ -28,16 +28,21 @@ still, and a slow worker would never catch up.
 class WorkSteps:
     """Has a method for each of these verbs."""
 
-    def __init__(self, world: World, clients: Clients, course: Course) -> None:
-        self._world, self._clients, self._course = world, clients, course
-        self._signals, self._settings = signals_of(world), settings_of(world)
+    def __init__(self, faults: Faults, clients: Clients, course: Course) -> None:
+        self._world, self._faults, self._clients = faults.world, faults, clients
+        self._course = course
+        self._signals, self._settings = signals_of(self._world), settings_of(self._world)
 
     async def burst(self, count: str) -> None:
-        """Let clients go as fast as they can, until so many operations have succeeded."""
-        clients = self._clients
+        """Let clients go as fast as they can, until so many operations have succeeded, a node
+        has ended, or a disk has begun to return errors.
+        """
+        clients, world, faults = self._clients, self._world, self._faults
         clients.count_from(self._world.now_ns())
 
         def is_over() -> bool:
+            if rules_of(world).lists_places and (faults.has_ended() or faults.with_errors()):
+                return True
             return clients.writes + clients.reads >= int(count)
 
         with self._pace(BURST_GAP_NS):

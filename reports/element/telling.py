@@ -219,11 +219,12 @@ def _stall(until_ns: int, context: Context) -> tuple[list[Step], list[PairedFaul
 
 
 def _episode(value: Mapping[str, Any]) -> str:
-    """Name an everyday fault. The faults of any other episode have their own lines in the story."""
+    """Name an entry of the list. The faults of other episodes have their own lines."""
     service, _, fault = value.get("entry", "").partition(": ")
     if not fault:
         return "an episode of faults"
-    return f"the episode: {'main nodes' if service == OWN else service}: {fault}"
+    service, space, role = service.partition(" ")
+    return f"the episode: {'main nodes' if service == OWN else service}{space}{role}: {fault}"
 
 
 def _last_signs(

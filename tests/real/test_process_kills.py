@@ -31,16 +31,17 @@ async def kill_twice(hosts):
         host, ["sh", "-c", 'timeout 60 "$@" | cat', "sh", *hosts.command(python(PARENT), "")]
     )
     await logged(host, "forked")
-    first = host.kill_process(7)
+    [child] = host.children()
+    assert host.kill_process(child.pid)
     await logged(host, "signal 9 seen")
-    return first[:6], host.kill_process(7), host.is_running
+    return child.name[:6], host.children(), host.is_running
 
 
 @pytest.mark.long("variants", gate=["sim"])
 @pytest.mark.parametrize("world", ["sim", "local", "docker"])
 def test_only_the_child_of_the_program_under_its_wrappers_is_killed(world, tmp_path, require):
     """Its parent sees the signal, and then nothing is left to kill."""
-    assert on_hosts(world, tmp_path, require, kill_twice) == ("python", "", True)
+    assert on_hosts(world, tmp_path, require, kill_twice) == ("python", [], True)
 
 
 async def exit_after_kill(hosts, delay_s):
@@ -63,7 +64,7 @@ async def exit_after_kill(hosts, delay_s):
     async def main():
         await world.up()
         await asyncio.sleep(1)
-        assert await world.kill_process("n1", 0)
+        assert world.kill_child("n1", *world.children("n1"))
         await asyncio.sleep(delay_s + 1)
         await world.down()
 

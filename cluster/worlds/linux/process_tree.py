@@ -38,14 +38,24 @@ class ProcessFacts(NamedTuple):
         return PurePath(self.words[0].partition(" ")[0]).name.strip("-:") or "process"
 
 
-def choose_victim(processes: Sequence[ProcessFacts], draw: int) -> ProcessFacts | None:
-    """Return the process to kill, if there is one. Pure.
+def victims_among(processes: Sequence[ProcessFacts]) -> list[ProcessFacts]:
+    """Return the processes that may be killed alone. Pure.
 
     The first of `processes` is the node's command. Only its descendants count, so health checks and
     hooks do not.
     """
-    victims = [*_victims(processes[0], processes, is_below_main=False)] if processes else []
-    return victims[draw % len(victims)] if victims else None
+    return [*_victims(processes[0], processes, is_below_main=False)] if processes else []
+
+
+def renumbered(before: Sequence[int], living: Sequence[int]) -> list[int]:
+    """Return the ids of `living` processes in the places that they had `before`. Pure.
+
+    A new one takes the first place that is free. Otherwise each kill would shift the numbers, and
+    some child would never get its turn.
+    """
+    new = [pid for pid in living if pid not in before]
+    kept = [pid if pid in living or not new else new.pop(0) for pid in before]
+    return [*kept, *new]
 
 
 def _victims(
@@ -65,13 +75,14 @@ def _victims(
 def _is_wrapper(process: ProcessFacts, children: Sequence[ProcessFacts]) -> bool:
     has_script = process.name.startswith(_INTERPRETERS) and len(process.words) > 1
     name = PurePath(process.words[1]).stem if has_script else process.name
-    arguments = _without_folders(process.words[1:])
+    arguments = without_folders(process.words[1:])
     return name in _WRAPPERS or any(
-        arguments[-len(child.words) :] == _without_folders(child.words) for child in children
+        arguments[-len(child.words) :] == without_folders(child.words) for child in children
     )
 
 
-def _without_folders(words: Sequence[str]) -> list[str]:
+def without_folders(words: Sequence[str]) -> list[str]:
+    """Return the words of a command, with only the last part of each path."""
     return [word.rpartition("/")[2] for word in words]
 
 

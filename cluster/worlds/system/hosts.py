@@ -11,6 +11,7 @@ from cluster.node_names import OWN
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.disks.mounted.messages import LostWork
 from cluster.worlds.disks.mounted.power_disk import PowerDisk
+from cluster.worlds.linux.process_tree import ProcessFacts
 from cluster.worlds.world import DiskCrash, DiskFault, Limits
 
 
@@ -126,8 +127,11 @@ class HostOnThisMachine(Protocol):
     def shorten_keepalives(self) -> None:
         """Let sockets that ask for keep-alives send them after a second, not after two hours."""
 
-    def kill_process(self, draw: int) -> str:
-        """See `cluster.worlds.world.Programs`."""
+    def children(self) -> list[ProcessFacts]:
+        """Return the processes of the program that may be killed alone."""
+
+    def kill_process(self, pid: int) -> bool:
+        """Kill one of `children`, and return whether it was still there."""
 
     async def watch_files(self) -> None:
         """Note the files on the disk and beside it."""

@@ -78,6 +78,8 @@ class NodeSlot:
         """Why the harness ended this process: kill, power, stop; ``""``: it did not."""
         self.stays_down = False
         """Whether this process is not started again if it ends by itself."""
+        self.child_pids: list[int] = []
+        """By the numbers of `cluster.worlds.world.Child`."""
         self.exit_code: int | None = None
         self.served = True
         """Whether a request to this process succeeded; where no client asks, a ready check."""

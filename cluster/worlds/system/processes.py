@@ -10,6 +10,7 @@ import asyncio
 import time
 from abc import abstractmethod
 from collections.abc import Mapping, Sequence
+from textwrap import shorten
 from typing import Any, cast
 
 import msgspec
@@ -25,6 +26,7 @@ from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost, Zeros
 from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.errors import UNKNOWN_EXIT, unknown_exit
 from cluster.worlds.linux.left_running import LEFT_RUNNING
+from cluster.worlds.linux.process_tree import ProcessFacts, renumbered, without_folders
 from cluster.worlds.log_tail import failure_in, log_tail
 from cluster.worlds.real_time.timeline import WallTimeline
 from cluster.worlds.system import readiness
@@ -33,7 +35,9 @@ from cluster.worlds.system.effect_watch import EffectWatch
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.node import NodeSlot, backtrace_of, started
 from cluster.worlds.system.programs import command_of, note_command
+from cluster.worlds.world import Child
 
+_COMMAND_MAX = 80
 _SIGNALLED = 128
 """A shell adds this to the number of the signal that has ended its program."""
 _BACKTRACES = {"RUST_BACKTRACE": "1", "RUST_LIB_BACKTRACE": "0"}
@@ -284,15 +288,25 @@ class NodeProcesses(WallTimeline):
         """See `World`."""
         await self._stop(self._slots[node], "kill")
 
-    async def kill_process(self, node: str, draw: int) -> str:
-        """See `Programs`. It never waits, so the fault is recorded before an exit that follows."""
+    def children(self, node: str) -> list[Child]:
+        """See `Programs`."""
         slot = self._slots[node]
         if not slot.running or slot.paused or slot.turn.locked():
-            return ""
-        if name := cast("HostOnThisMachine", slot.host).kill_process(draw):
+            return []
+        found = cast("HostOnThisMachine", slot.host).children()
+        slot.child_pids = renumbered(slot.child_pids, [one.pid for one in found])
+        return [
+            Child(slot.child_pids.index(one.pid) + 1, one.pid, masked(one.name), _command(one))
+            for one in found
+        ]
+
+    def kill_child(self, node: str, child: Child) -> bool:
+        """See `Programs`. It never waits, so the fault is recorded before an exit that follows."""
+        slot = self._slots[node]
+        if has_struck := cast("HostOnThisMachine", slot.host).kill_process(child.pid):
             slot.incarnations[-1].lost_process_ns = time.monotonic_ns()
             self._fault("kill-process", node)
-        return masked(name)
+        return has_struck
 
     async def stop(self, node: str) -> None:
         """See `Programs`."""
@@ -389,3 +403,9 @@ class NodeProcesses(WallTimeline):
     def _record(self, event: Event) -> None:
         msgspec.structs.force_setattr(event, "at_ns", self.now_ns())
         self._trace.append(event)
+
+
+def _command(process: ProcessFacts) -> str:
+    """Return the command without its folders, which differ from machine to machine."""
+    words = without_folders([masked(word) for word in process.words])
+    return shorten(" ".join(words), _COMMAND_MAX, placeholder=" ...")

@@ -10,6 +10,7 @@ from cluster.ledger import legible
 from cluster.masking.in_force import masked
 from cluster.worlds.disks.crash_images.losses import CrashState, image_of, needs_zeros
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from cluster.worlds.disks.file_kinds import file_kind
 from cluster.worlds.disks.recording.operations import SHIFTS, SYNCS, UNSEEN, Operation
 from commands.campaign.explore.callers import Callers, function_of
 from commands.campaign.explore.causes import Reduced
@@ -23,7 +24,6 @@ from harness.records.crash_causes import (
     CrashCause,
     Line,
 )
-from nemesis.episodes.crash_points import file_kind
 
 _LOST_SHOWN, _OUTPUT_SHOWN = 4, 40
 _DRAWN_NAME = re.compile(r"[0-9a-f]{16,}|(?<=[_.-])(?=\w*[A-Z0-9])[A-Za-z0-9]{6,}$|(?<=tmp)\w{6,}")

@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 
 from cluster.ledger import LedgerRecord
+from cluster.worlds.disks.file_kinds import file_kind
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.world import DiskCrash
 from commands.campaign.explore.operation_crashes import KINDS, CrashFinding, OperationCrashes
@@ -35,7 +36,6 @@ from harness.history.operation import NEMESIS, Operation
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from harness.store import RunFolder, Store
 from nemesis.disk_crash import REJOIN, arguments_of
-from nemesis.episodes.crash_points import file_kind
 from nemesis.ready import until_ready
 
 RATE_HZ = 50.0

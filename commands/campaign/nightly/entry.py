@@ -17,6 +17,7 @@ from typing import NamedTuple
 import msgspec
 
 from commands.campaign.nightly.exploration import explore_entry
+from commands.campaign.nightly.list_progress import list_progress
 from commands.campaign.nightly.observer import Observer
 from commands.campaign.nightly.processes import lead_session, restart_as_root
 from commands.campaign.nightly.search_progress import search_progress
@@ -107,6 +108,7 @@ def run_entry(
                     store,
                     folder,
                     scheduler,
+                    number=number,
                     began_s=began_s,
                     observer=observer,
                     output=output,
@@ -145,6 +147,7 @@ def _run_scenario(
     folder: Path,
     scheduler: str,
     *,
+    number: int,
     began_s: float,
     observer: Observer,
     output: EntryOutput,
@@ -157,6 +160,7 @@ def _run_scenario(
     workloads = (
         _all_workloads(step, scenario, Store(store), output.say) if step.all_workloads else ()
     )
+    listed, keep_list = list_progress(folder, step.name, number)
     with search_progress(folder) as (records, spent_s, write_down):
 
         def remember(record: RunRecord, spent_s: float) -> None:
@@ -180,7 +184,9 @@ def _run_scenario(
                 workloads=workloads,
                 needs_all_guarantees=True,
             ),
-            memory=SearchState(records, spent_s + time.time() - began_s, remember),
+            memory=SearchState(
+                records, spent_s + time.time() - began_s, remember, listed, keep_list
+            ),
             scheduler=scheduler,
             say=output.say,
         )

@@ -1,54 +1,213 @@
-"""How far a search has come with its list of everyday faults, across seeds and jobs. Pure."""
+"""How far a search has come with its list of faults, across seeds, jobs and nights. Pure."""
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from copy import deepcopy
 from typing import Any, Final
 
-from harness.checkers.run.episode_facts import ENTRIES_BEGUN, ENTRIES_DONE, MESSAGES_TRIED
+import msgspec
+
+from cluster.worlds.tape import Stream
+from commands.campaign.search.fact_sums import sum_facts
+from commands.campaign.search.run_record import RunRecord
+from harness.checkers.run.episode_facts import (
+    ENTRIES_BEGUN,
+    ENTRIES_DONE,
+    ENTRIES_MISSED,
+    ENTRIES_STRUCK,
+    ENTRIES_VOID,
+    MESSAGES_TRIED,
+    PLACES,
+)
+from harness.list_entries import fault_and_place, target_and_fault
+from nemesis.episodes.everyday import Seen
 
 TRIES_MAX: Final = 5
 """An entry that is never completed must not keep the search from all other faults."""
+MISSES_MAX: Final = 2
+"""Nor must one whose fault has no effect."""
+REPEATS_RARER: Final = 3
+"""Once the list is done, it gets so many times fewer seeds."""
+_KNOWN_SHARE: Final = 2 / 3
+"""A repeatable seed knows the results of this share of the listed seeds before it."""
+_TRIES: Final = "tries"
+_OF_JUDGED_RUNS: Final = (
+    ENTRIES_BEGUN,
+    ENTRIES_DONE,
+    ENTRIES_MISSED,
+    ENTRIES_STRUCK,
+    ENTRIES_VOID,
+    MESSAGES_TRIED,
+)
+
+Progress = Mapping[str, Any]
+"""The sums of those facts that say what was seen and tried."""
+Costs = Mapping[str, float]
+"""Entries in their order, with the seconds that each takes."""
+
+
+class _Turn(msgspec.Struct):
+    """A seed with `entries`, and its `progress` once it has ended."""
+
+    entries: Sequence[str]
+    is_repeat: bool
+    progress: Progress | None = None
 
 
 class Checklist:
-    """Hands out the `entries`, which are in their order.
+    """Hands out the entries that `list_with` gives for the places seen, to one of `every` seeds.
 
-    If it `is_repeatable`, what a seed gets does not depend on how many others run beside it.
+    If it `is_repeatable`, what a seed gets does not depend on how many others run beside it. It
+    goes on from the progress of `earlier` searches.
     """
 
-    def __init__(self, entries: Sequence[str], *, is_repeatable: bool) -> None:
-        self._open = [*entries]
-        self._is_repeatable = is_repeatable
-        self._handed_out: set[str] = set()
-        self._running: dict[int, Sequence[str]] = {}
-        self._tries: Counter[str] = Counter()
-        self._messages: defaultdict[str, set[str]] = defaultdict(set)
+    def __init__(
+        self,
+        list_with: Callable[[Seen], Costs],
+        *,
+        every: int,
+        is_repeatable: bool,
+        earlier: Progress | None = None,
+    ) -> None:
+        self._list_with, self._every, self._is_repeatable = list_with, every, is_repeatable
+        self._earlier = earlier or {}
+        self._progress = deepcopy({**self._earlier})
+        self._turns: dict[int, _Turn] = {}
+        """The seeds whose results do not count yet, by their number."""
+        self._numbers: list[int] = []
+        self._failed: list[str] = []
+        """The entries of the runs that were invalid."""
+        self._next_number = every - 1
+        self._has_entries = bool(list_with({}))
+        self.is_repeating = False
+        """Whether the entries that were last `due` have all had their turn."""
 
-    def due(self) -> tuple[str, ...] | None:
-        """Return the entries that the next seed may take; None if it must wait for results."""
-        if self._is_repeatable:
-            if fresh := tuple(one for one in self._open if one not in self._handed_out):
-                return fresh
-            if self._running:
+    def due(self, number: int, draw: Stream) -> Costs | None:
+        """Return the entries that the seed `number` may take; None if it must wait for results."""
+        if not self._has_entries or number < self._next_number:
+            return {}
+        if not self._take_results(self._numbers[: int(_KNOWN_SHARE * len(self._numbers))]):
+            return None
+        if not self._open():
+            awaited = [one for one, turn in self._turns.items() if not turn.is_repeat]
+            if awaited and not self._is_repeatable:  # other kinds of run fill the time until then
+                return {}
+            if not self._take_results(awaited):
                 return None
-        taken = {one for entries in self._running.values() for one in entries}
-        left = [one for one in self._open if one not in taken and self._tries[one] < TRIES_MAX]
-        return tuple(sorted(left, key=self._tries.__getitem__))
+        found = self._open()
+        self.is_repeating = not found
+        return found or _shuffled(self._entries(self._progress), draw)
 
     def hand_out(self, number: int, entries: Sequence[str]) -> dict[str, tuple[str, ...]]:
         """Give `entries` to a seed. Return the kinds of message that each has had already."""
-        self._running[number] = entries
-        self._handed_out.update(entries)
-        return {one: tuple(sorted(self._messages[one])) for one in entries if self._messages[one]}
+        self._turns[number] = _Turn(entries, self.is_repeating)
+        self._numbers.append(number)
+        self._next_number = number + self._every * (REPEATS_RARER if self.is_repeating else 1)
+        tried = {} if self.is_repeating else self._progress.get(MESSAGES_TRIED, {})
+        return {one: tuple(sorted(tried[one])) for one in entries if one in tried}
 
-    def learn(self, number: int, facts: Mapping[str, Any], *, is_judged: bool) -> None:
-        """Take the `facts` of a seed. What it has not completed, or not judged, is due again."""
-        begun = {*self._running.pop(number, ())[:1], *facts.get(ENTRIES_BEGUN, ())}
-        self._tries.update(begun)
-        self._handed_out |= begun
-        if is_judged:
-            self._open = [one for one in self._open if one not in facts.get(ENTRIES_DONE, ())]
-            for entry, messages in facts.get(MESSAGES_TRIED, {}).items():
-                self._messages[entry].update(messages)
+    def learn(self, number: int, record: RunRecord) -> None:
+        """Take the `record` of a seed. What it has not completed, or not judged, is due again."""
+        turn, facts = self._turns[number], record.facts
+        if record.valid is False:
+            self._failed += facts.get(ENTRIES_BEGUN, ())
+        names = (PLACES, *_OF_JUDGED_RUNS) if record.is_judged else (PLACES,)
+        tries = dict.fromkeys([*turn.entries[:1], *facts.get(ENTRIES_BEGUN, ())], 1)
+        turn.progress = {_TRIES: tries} | {name: facts[name] for name in names if name in facts}
+        if not self._is_repeatable:
+            sum_facts(self._progress, self._turns.pop(number).progress or {})
+
+    def _take_results(self, numbers: Iterable[int]) -> bool:
+        """Let the results of these seeds count, and return whether they have all come."""
+        awaited = [one for one in numbers if one in self._turns and self._is_repeatable]
+        if any(self._turns[one].progress is None for one in awaited):
+            return False
+        for one in awaited:
+            sum_facts(self._progress, self._turns.pop(one).progress or {})
+        return True
+
+    def _entries(self, progress: Progress) -> Costs:
+        return self._list_with(progress.get(PLACES, {}))
+
+    def _open(self) -> Costs:
+        """Return the entries that wait for a seed, those first that were tried least."""
+        taken = {one for turn in self._turns.values() for one in turn.entries}
+        tries, costs = Counter(self._progress.get(_TRIES, {})), self._entries(self._progress)
+        left = [one for one in costs if one not in taken and _may_come(one, self._progress)]
+        return {one: costs[one] for one in sorted(left, key=tries.__getitem__)}
+
+    def _all_progress(self) -> Progress:
+        progress = deepcopy(self._progress)
+        for turn in self._turns.values():
+            sum_facts(progress, turn.progress or {})
+        return progress
+
+    def own_entries(self) -> Costs:
+        """Return the list as all results show it, without what this search need not complete."""
+        progress = self._all_progress()
+        return {
+            entry: cost_s
+            for entry, cost_s in self._entries(progress).items()
+            if not _is_settled(entry, self._earlier) and _state(entry, progress) != "no effect"
+        }
+
+    def table(self) -> dict[str, dict[str, str]]:
+        """Return how far each entry has come, see `Summary.everyday`."""
+        progress, table = self._all_progress(), dict[str, dict[str, str]]()
+        for entry in self._entries(progress):
+            state = _state(entry, progress)
+            target, fault = target_and_fault(entry)
+            is_earlier = state == "tried" == _state(entry, self._earlier)
+            table.setdefault(target, {})[fault] = "tried earlier" if is_earlier else state
+        return table
+
+    def for_next_search(self) -> Progress:
+        """Return where the next search goes on. After the last entry it begins anew.
+
+        The entries of a run that has failed stay open, because a fix must meet them again.
+        """
+        progress = self._all_progress()
+        for entry in self._failed:
+            progress.get(ENTRIES_DONE, {}).pop(entry, None)
+        return progress if any(_may_come(one, progress) for one in self._entries(progress)) else {}
+
+
+def _count(progress: Progress, fact: str, entry: str) -> int:
+    return int(progress.get(fact, {}).get(entry, 0))
+
+
+def _is_settled(entry: str, progress: Progress) -> bool:
+    """Return whether an entry is done, or more time would not bring its effect."""
+    misses = _count(progress, ENTRIES_MISSED, entry)
+    return _count(progress, ENTRIES_DONE, entry) > 0 or misses >= MISSES_MAX
+
+
+def _may_come(entry: str, progress: Progress) -> bool:
+    return not _is_settled(entry, progress) and _count(progress, _TRIES, entry) < TRIES_MAX
+
+
+def _state(entry: str, progress: Progress) -> str:
+    done, struck, missed = (
+        _count(progress, fact, entry) for fact in (ENTRIES_DONE, ENTRIES_STRUCK, ENTRIES_MISSED)
+    )
+    if done > _count(progress, ENTRIES_VOID, entry) or (done and struck):
+        return "tried"
+    if _is_settled(entry, progress):
+        return "no effect" if missed else "nothing to strike"
+    if not _may_come(entry, progress):
+        return "never completed"
+    return "in part" if struck else "not yet"
+
+
+def _shuffled(costs: Costs, draw: Stream) -> Costs:
+    """Return `costs` in a random order, in which a fault with many places comes no more often."""
+
+    def fault_of(entry: str) -> tuple[str, str]:
+        target, fault = target_and_fault(entry)
+        return target, fault_and_place(fault)[0]
+
+    places = Counter(map(fault_of, costs))
+    order = sorted(costs, key=lambda one: draw.fraction() * places[fault_of(one)])
+    return {one: costs[one] for one in order}

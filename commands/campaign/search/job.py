@@ -24,11 +24,11 @@ from commands.campaign.run.places import Say, ignore
 from commands.campaign.run.storing import with_cpu_parts
 from commands.campaign.search.accounts import accounts_of
 from commands.campaign.search.dask_pool import LOCAL, dask_pool
+from commands.campaign.search.fact_sums import summed_facts
 from commands.campaign.search.many_seeds import NOTHING_YET, Search, SearchState, search
 from commands.campaign.search.planner import PLAIN, SearchMode
 from commands.campaign.search.run_record import CUT_OFF
 from commands.campaign.search.runner import Runner
-from commands.campaign.search.verdict import summed_facts
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.interface import Subject
 from commands.campaign.subjects.searching import Searching
@@ -92,6 +92,7 @@ _OF_ALL_SEEDS = (
     "happened",
     "never",
     "never_yet",
+    "gaps",
     "confirmed",
     "losses_that_matter",
     "error",
@@ -251,7 +252,7 @@ def _with_passed_seeds(
     """Return the `summary` of an unknown search with what its valid seeds showed, if any."""
     passed = [one for one in found.records if one.valid is True]
     facts = summed_facts(passed)
-    seen = searching.went_through(scenario, facts, _passed_workloads(found), profiles=mode.profiles)
+    seen = _went_through(searching, scenario, facts, found, mode)
     totals = Summary(valid=True, seeds=len(passed), facts=facts, accepted=summary.accepted)
     totals = totals.replace(everyday=found.everyday, **seen)
     return summary.replace(passed=totals.replace(checkers=_checkers(found))) if passed else summary
@@ -267,13 +268,21 @@ def _with_all_workloads(
         if summary.idle_stores:  # they may have had their turn in other seeds
             checked = {name.rpartition("/")[0] for name in summary.checkers}
             summary = summary.replace(idle_stores=sorted({*summary.idle_stores} - checked))
-    if seen := searching.went_through(scenario, found.facts, passed, profiles=mode.profiles):
+    if seen := _went_through(searching, scenario, found.facts, found, mode):
         summary = summary.replace(facts=found.facts, seeds_with=found.seeds_with, **seen)
         given = summary.system_options.keys() & scenario.options  # the others are one seed's draws
         summary = summary.replace(
             system_options={name: summary.system_options[name] for name in sorted(given)}
         )
     return summary
+
+
+def _went_through(
+    searching: Searching, scenario: Scenario, facts: dict[str, Any], found: Search, mode: SearchMode
+) -> dict[str, Any]:
+    """Return `Searching.went_through`. Only a list that is not done can stand in for a gap."""
+    seen = searching.went_through(scenario, facts, _passed_workloads(found), profiles=mode.profiles)
+    return seen if not seen or found.thin.get("untried") else {**seen, "gaps": seen["never"]}
 
 
 def _passed_workloads(found: Search) -> set[str]:

@@ -22,12 +22,14 @@ from commands.campaign.run.places import Say, ignore
 from commands.campaign.search.accounts import accepted_in, causes_in
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
+from commands.campaign.search.checklist import Progress
+from commands.campaign.search.fact_sums import summed_facts
 from commands.campaign.search.loop import SearchLoop
 from commands.campaign.search.planner import PLAIN, Planner, SearchMode
 from commands.campaign.search.recorder import Recorder
 from commands.campaign.search.run_record import COUNTED, RunRecord
 from commands.campaign.search.runner import Runner
-from commands.campaign.search.verdict import Demands, everyday_table, judge_search, summed_facts
+from commands.campaign.search.verdict import Demands, judge_search
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.observation import OF_EARLY_CHECKS
 from harness.checkers.checker import Valid
@@ -42,12 +44,15 @@ class SearchState(msgspec.Struct, metaclass=OldFields, frozen=True):
     finished runs and the time used.
 
     `remember(record, spent_s)` is called after each further run; `spent_s` counts the seconds of
-    all processes so far.
+    all processes so far. The list of faults goes on from `listed`, and `keep_list` gets where the
+    next search should.
     """
 
     records: Sequence[RunRecord]
     spent_s: float
     remember: Callable[[RunRecord, float], None]
+    listed: Progress = {}
+    keep_list: Callable[[Progress], None] = ignore
     briefs = property(lambda self: self.records)  # its old name
 
 
@@ -125,7 +130,7 @@ def search(
 
     runner, earlier = runner or Runner(), memory.records
     counted = [record for record in earlier if record.state == COUNTED]
-    planner = Planner(scenario, seeds, mode, counted, runner.subject)
+    planner = Planner(scenario, seeds, mode, counted, runner.subject, listed=memory.listed)
     recorder = Recorder(planner, runner, earlier, keep=keep, on_record=on_record, say=say)
     executor = executor_for(
         jobs,
@@ -147,6 +152,7 @@ def search(
             raise loop.error
         if loop.interrupted and not recorder.seeds:
             raise KeyboardInterrupt
+        memory.keep_list(planner.checklist.for_next_search())
         return _result(planner, recorder, loop, time.monotonic() - began_s)
 
 
@@ -158,7 +164,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
         kinds_of_fault=searching.kinds_of_fault(scenario, profiles=mode.profiles),
         facts=searching.needed_facts(scenario, len(seeds)),
         guarantees=searching.needed_guarantees(scenario) if mode.needs_all_guarantees else {},
-        everyday=planner.everyday,
+        everyday=planner.checklist.own_entries(),
         all_operations=EXACT not in scenario.options,
     )
     verdict = judge_search([*seeds, *recorder.others], demands, wall_s)
@@ -169,7 +175,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
     example, failure = recorder.valid_example, recorder.first_failure
     return Search(
         **msgspec.structs.asdict(verdict),
-        everyday=everyday_table(seeds, planner.everyday),
+        everyday=planner.checklist.table(),
         records=seeds,
         others=recorder.others,
         facts=summed_facts(seeds),

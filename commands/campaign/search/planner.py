@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
+from functools import partial
 from math import inf
 from typing import Any
 
@@ -17,9 +18,9 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.old_fields import OldFields
-from cluster.worlds.tape import Tape
+from cluster.worlds.tape import Stream, Tape
 from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.checklist import Checklist
+from commands.campaign.search.checklist import Checklist, Costs, Progress
 from commands.campaign.search.joint_workloads import WorkloadTurns
 from commands.campaign.search.run_record import AttemptResult, RunRecord
 from commands.campaign.search.steering import Steering
@@ -90,7 +91,10 @@ def _with_drawn(attempt: Attempt, **changes: Any) -> Attempt:
 
 
 class Planner:
-    """Plans up to `seeds` attempts, after the `earlier` seeds of a search that was interrupted."""
+    """Plans up to `seeds` attempts, after the `earlier` seeds of a search that was interrupted.
+
+    Its list of faults goes on from what other searches have `listed`.
+    """
 
     def __init__(
         self,
@@ -99,6 +103,8 @@ class Planner:
         mode: SearchMode,
         earlier: Sequence[RunRecord],
         subject: Subject | None = None,
+        *,
+        listed: Progress | None = None,
     ) -> None:
         self.scenario, self.mode, self.seeds = scenario, mode, seeds
         self.searching = (subject or subject_of(scenario.system)).searching
@@ -121,26 +127,35 @@ class Planner:
             for record in earlier
             if record.valid is True
         }
-        self.everyday = self.searching.everyday_faults(scenario) if mode.profiles else {}
-        self._checklist = Checklist([*self.everyday], is_repeatable=scenario.simulated)
+        self.checklist = Checklist(
+            partial(self.searching.everyday_faults, scenario) if mode.profiles else lambda _: {},
+            every=self.searching.seeds_per_listed(scenario),
+            is_repeatable=scenario.simulated,
+            earlier=listed,
+        )
         self._listed: dict[int, Attempt] = {}
         """The seeds that took entries from the checklist, by their number."""
-        for record in earlier:
+        for record in sorted(earlier, key=lambda one: one.seed):
             self._recall_entries(record)
 
     def _recall_entries(self, record: RunRecord) -> None:
-        """Plan an earlier seed again, to know which everyday faults it had."""
+        """Plan an earlier seed again, to know which entries of the list it had."""
         number = record.seed - self.scenario.seed
-        if ENTRIES_BEGUN in record.facts and (due := self._checklist.due()):
+        if ENTRIES_BEGUN in record.facts and (due := self._due(number)):
             self._hand_out(self._attempt(number, due))
-            self._checklist.learn(number, record.facts, is_judged=record.is_judged)
+            self.checklist.learn(number, record)
+
+    def _due(self, number: int) -> Costs | None:
+        return self.checklist.due(number, Stream("entries", self.scenario.seed + number))
 
     def _hand_out(self, attempt: Attempt) -> Attempt:
-        tried = self._checklist.hand_out(attempt.number, attempt.scenario.drawn.entries)
-        self._listed[attempt.number] = _with_drawn(attempt, messages_tried=tried)
+        tried = self.checklist.hand_out(attempt.number, attempt.scenario.drawn.entries)
+        self._listed[attempt.number] = _with_drawn(
+            attempt, messages_tried=tried, is_repeat=self.checklist.is_repeating
+        )
         return self._listed[attempt.number]
 
-    def _attempt(self, number: int, due: tuple[str, ...], left_s: float = inf) -> Attempt:
+    def _attempt(self, number: int, due: Costs, left_s: float = inf) -> Attempt:
         workload = self._turns.workload(number) or self.scenario.workload
         place = self._place(number)._replace(left_s=left_s, due=due)
         given = replace(self.scenario, workload=workload)
@@ -152,13 +167,13 @@ class Planner:
 
     def next_attempt(self, left_s: float = inf) -> Attempt | None:
         """Return the next attempt, whose load may last `left_s`. None means that there is none
-        for now: the result of a trial or of everyday faults may allow more.
+        for now: the result of a trial or of entries of the list may allow more.
         """
         if self.seeds is not None and self._number >= self.seeds:
             return None
         workload = self._turns.workload(self._number)
         given = replace(self.scenario, workload=workload or self.scenario.workload)
-        if (due := self._checklist.due()) is None:
+        if (due := self._due(self._number)) is None:
             return None
         fresh = self._attempt(self._number, due, left_s)
         if fresh.scenario.time_limit_s > left_s and not fresh.is_first:
@@ -194,7 +209,7 @@ class Planner:
         """Return the cells that no earlier seed has covered."""
         scenario, has_passed = result.attempt.scenario, result.record.valid is True
         if (number := result.attempt.number) in self._listed:
-            self._checklist.learn(number, result.record.facts, is_judged=result.record.is_judged)
+            self.checklist.learn(number, result.record)
         if has_passed:
             self.passed[scenario.workload] = result.checkers
         else:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from math import ceil
 from typing import Any, Final
 
@@ -14,24 +14,18 @@ import msgspec
 from cluster.worlds.time_spent import SPENT, long_wait_words
 from commands.campaign.run.outcome import fact_total
 from commands.campaign.search.accounts import is_stuck
+from commands.campaign.search.fact_sums import summed_facts
 from commands.campaign.search.run_record import COUNTED, ERROR, NOT_STARTED, RunRecord
 from harness.checkers.checker import Valid
 from harness.checkers.run.accounts import unanswered_kinds
 from harness.checkers.run.crash_facts import KINDS_OF_FAULT, kinds_without_effect, struck_kinds
-from harness.checkers.run.episode_facts import (
-    ENTRIES_BEGUN,
-    ENTRIES_DONE,
-    ENTRIES_VOID,
-    LAST_EPISODE,
-    service_and_fault,
-)
+from harness.checkers.run.episode_facts import ENTRIES_DONE
 from harness.scenario import CRASH_REPLAY
 
 UNKNOWN_SHARE_MAX: Final = 0.01
 """Fraction of the seeds of a valid search that may prove nothing."""
 SEEDS_FOR_ALL_KINDS: Final = 13
 """A search of a system has had each kind of run and of episode after about so many seeds."""
-_NOT_SUMMED: Final = ("latency_ns", "ok_fraction", LAST_EPISODE)
 
 
 class Demands(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,7 +39,7 @@ class Demands(msgspec.Struct, frozen=True, kw_only=True):
     guarantees: Mapping[str, str] = {}
     """Fact -> the guarantee that some seed must have exercised."""
     everyday: Mapping[str, float] = {}
-    """The everyday faults, with the seconds of each. A pass is thin until all are done."""
+    """The list of faults, with the seconds of each. A pass is thin until all are done."""
     all_operations: bool = True
     """Whether each kind of operation needs an answer. A listed load has only some kinds."""
 
@@ -132,34 +126,14 @@ def _thin(
 ) -> dict[str, Any]:
     """Return `Summary.thin`. The `missing` kinds of fault alone would need this `budget`."""
     facts = summed_facts(one for one in seeds if one.is_judged)
-    done = facts.get(ENTRIES_DONE, {})
     thin: dict[str, Any] = {"missing": missing, "budget": budget}
-    if untried := [one for one in everyday if one not in done]:
+    if untried := [one for one in everyday if one not in facts.get(ENTRIES_DONE, {})]:
         thin["untried"] = untried
-        if done_s := sum(cost_s for one, cost_s in everyday.items() if one in done):
+        if done_s := sum(cost_s for one, cost_s in everyday.items() if one not in untried):
             thin["budget"] = f"{ceil(wall_s * sum(everyday.values()) / done_s / 60) + 1}m"
     if words := long_wait_words(facts.get(SPENT, {})):
         thin["time"] = words
     return thin if missing or untried else {}
-
-
-def everyday_table(
-    records: Sequence[RunRecord], entries: Iterable[str]
-) -> dict[str, dict[str, str]]:
-    """Return how far these seeds have come with each of `entries`, see `Summary.everyday`."""
-    facts = summed_facts(one for one in records if one.is_judged)
-    table: dict[str, dict[str, str]] = {}
-    for entry in entries:
-        begun, done, void = (
-            facts.get(fact, {}).get(entry, 0)
-            for fact in (ENTRIES_BEGUN, ENTRIES_DONE, ENTRIES_VOID)
-        )
-        state = "in part" if begun else "not yet"
-        if done:
-            state = "nothing to strike" if void == begun else "tried"
-        service, fault = service_and_fault(entry)
-        table.setdefault(service, {})[fault] = state
-    return table
 
 
 def _makes_up_for(masked: Sequence[RunRecord], valid: Sequence[RunRecord]) -> bool:
@@ -169,27 +143,3 @@ def _makes_up_for(masked: Sequence[RunRecord], valid: Sequence[RunRecord]) -> bo
         return any(struck_kinds(one.facts) for one in records)
 
     return had_faults(valid) if had_faults(masked) else bool(valid)
-
-
-def summed_facts(records: Iterable[RunRecord]) -> dict[str, Any]:
-    """Return the sums of the facts of these runs. Nothing has held through a masked one."""
-    total: dict[str, Any] = {}
-    for record in records:
-        if not record.is_masked:
-            sum_facts(total, record.facts)
-    return total
-
-
-def sum_facts(total: dict[str, Any], facts: dict[str, Any]) -> None:
-    """Add the counts among `facts` to `total`, tables entry by entry.
-
-    A user's fact may be any JSON value, and another in each run. One that is a table in one run and
-    a count in another is summed as a count.
-    """
-    for name, value in facts.items():
-        if name in _NOT_SUMMED:
-            continue
-        if isinstance(value, dict) and isinstance(total.setdefault(name, {}), dict):
-            sum_facts(total[name], value)
-        elif isinstance(value, int | dict):
-            total[name] = fact_total(total.get(name)) + fact_total(value)

@@ -78,12 +78,14 @@ KINDS: Final = (
     Kind(MORE_NODES, Size( 1, 0, 12.0, _MIXED),  Size( 1, 0, 4.0, _LIGHT)),
     Kind(MUCH_DATA,  Size( 1, 1,  8.0, _HEAVY),  Size( 1, 1, 4.0, _MEDIUM)),
     Kind(QUIET,      Size( 1, 1, 15.0, _QUIET),  Size( 1, 1, 8.0, _QUIET)),
-    Kind(MESSAGES,   Size( 1, 1, 12.0, _STEADY), Size( 1, 1, 6.0, _THIN)),
-    Kind(EVERYDAY,   Size(12, 1, 36.0, _EVEN),   Size(12, 1, 14.0, _EVEN)),
+    Kind(MESSAGES,   Size( 6, 0, 12.0, _STEADY), Size( 6, 0, 6.0, _THIN)),
+    Kind(EVERYDAY,   Size( 0, 0, 36.0, _EVEN),   Size( 0, 0, 14.0, _EVEN)),
     Kind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
 )
-"""Of two kinds with equal shares, the upper one comes first in a search. The share of `EVERYDAY`
-is for after the list is done, and its seconds are what the entries of one seed may cost.
+"""Of two kinds with equal shares, the upper one comes first in a search. `EVERYDAY` has its own
+turns, and its seconds are what the entries of one seed may cost. `MESSAGES` is only for clusters
+that name no leader: most other episodes are about the failover of a replicated log, which such a
+system need not have.
 """
 # fmt: on
 
@@ -96,9 +98,10 @@ TRANSACTIONS_AT_FULL_SPEED: Final = 6
 """How many times its share `FULL_SPEED` has if only transactions are searched on a single node:
 isolation fails under contention.
 """
-MESSAGES_WITHOUT_LEADER: Final = 6
-"""How many times its share `MESSAGES` has in a cluster that names no leader. Most other episodes
-are about the failover of a replicated log, which such a system need not have.
+SINGLE_LISTS_EVERY, CLUSTER_LISTS_EVERY = 2, 3
+CLUSTER_LIST_LENGTH: Final = 0.4
+"""One of so many seeds works at the list of faults, in a cluster with this part of its seconds.
+Most bugs of a cluster need a sequence of faults, which only random episodes have.
 """
 ALL_LEAD_EVERY: Final = 3
 """In one of so many seeds of `EPISODES`, each node leads before the closing crash."""
@@ -115,7 +118,6 @@ CLUSTER_EPISODES: Final = (
     "lagging_followers",
     "leader_frozen",
     "interrupted_failovers",
-    "crash_at_step",
     "wrong_clocks",
     "state_transfer",
     "crashes_in_recovery",
@@ -129,16 +131,13 @@ CLUSTER_EPISODES: Final = (
 SINGLE_EPISODES: Final = (
     "all_maintenance",
     "torn_writes",
-    "crash_at_step",
     "between_rounds",
     "clean_restarts",
-    "failing_disk",
     "crashes_in_recovery",
     "wrong_clocks",
-    "failing_maintenance",
 )
 """The kinds of episode with which seeds begin, in turns; for nodes that fail over, and for others.
 A minute has time for few episodes, so random ones would leave out whole kinds of fault. Cheap kinds
 come early. Elections come twice, because the program's own timers decide whether one goes as it
-was meant to.
+was meant to. What the list of faults covers is not among them.
 """

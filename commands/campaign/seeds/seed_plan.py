@@ -37,7 +37,7 @@ from harness.scenario import (
     workloads_in,
 )
 from nemesis.catalogue import nemeses_in
-from nemesis.episodes.everyday import EVERYDAY
+from nemesis.episodes.everyday import EVERYDAY, Seen
 from nemesis.episodes.program_schedule import MESSAGES, possible_openings
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
@@ -96,13 +96,14 @@ TRIAL_TIMEOUTS: Final = {"recovery_timeout_s": 8.0, "final_timeout_s": 8.0}
 class Place(NamedTuple):
     """Where a seed stands in its search: its `number` from 0, and the time that is left for its
     load. A search that `is_long` can spare its first seed for a `kinds.CRASH`. `due` are the
-    everyday faults that wait for a seed, and `listed` earlier seeds have taken such.
+    entries of the list of faults that it may take, with the seconds of each, and `listed` earlier
+    seeds have taken such.
     """
 
     number: int
     left_s: float = inf
     is_long: bool = False
-    due: tuple[str, ...] = ()
+    due: Mapping[str, float] = {}
     listed: int = 0
 
 
@@ -120,19 +121,26 @@ def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: 
         kind, turn = _kind_at(place, given, system, chosen)
         plan = _with_faults(given, system, place, kind, turn)
         plan = _with_deadline(plan, system, place, is_chosen="time_limit_s" in chosen)
-        plan = _with_pace(plan, draw)
+        plan = _with_pace(plan, system, draw)
     plan = _with_clients(_with_settings(plan, system, draw), draw)
     if "rate" in chosen:
         plan = replace(plan, rate=given.rate, drawn=replace(plan.drawn, waiting_rate=0.0))
     return replace(plan, concurrency=given.concurrency) if "concurrency" in chosen else plan
 
 
-def listed_faults(given: Scenario, system: System) -> dict[str, float]:
-    """Return the everyday faults of a search in their order, with the seconds that each costs."""
+def listed_faults(given: Scenario, system: System, seen: Seen) -> dict[str, float]:
+    """Return the list of faults of a search in its order, with the seconds that each costs."""
     if given.faults or not _draws_its_kind(given, system):
         return {}
     plan = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=EVERYDAY))
-    return {entry.name: entry.cost_s for entry in everyday_list(resolve(plan, system))}
+    return {entry.name: entry.cost_s for entry in everyday_list(resolve(plan, system), seen)}
+
+
+def seeds_per_listed(given: Scenario, system: System) -> int:
+    """Return of how many seeds one works at the list of faults."""
+    if is_application(system):
+        return 1
+    return kinds.SINGLE_LISTS_EVERY if _is_single(given, system) else kinds.CLUSTER_LISTS_EVERY
 
 
 def _draws_its_kind(given: Scenario, system: System) -> bool:
@@ -204,8 +212,7 @@ def _kind_at(
         if not place.number and place.left_s >= SPARE_MIN_S:
             return kinds.CRASH, 0
         number = max(0, number - 1)
-    # Most bugs of a single server need its disk, so the list takes turns with the other kinds.
-    if place.due and (is_application(system) or place.listed < number):
+    if place.due:
         return EVERYDAY, place.listed
     order = _rotated(in_turns(_shares(given, system, chosen)), given, place)
     rounds, position = divmod(number, len(order))
@@ -230,7 +237,8 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
         kinds.DAMAGE: ALL_NEMESES in given.nemesis and given.nodes > 2,
         kinds.FULL_SPEED: not given.nemesis and given.workload != TEST_COMMANDS,
         TIMED: not given.nemesis,
-        MESSAGES: "message-crashes" in abilities(given.nodes, world=given.world)
+        MESSAGES: not (is_application(system) or tells_leader(type(system)))
+        and "message-crashes" in abilities(given.nodes, world=given.world)
         and not {"kill", "power"}.isdisjoint(nemeses_in(system.faults)),
     }
     shares = {
@@ -240,12 +248,7 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
     }
     if _is_single(given, system) and given.workload == "append":
         shares[kinds.FULL_SPEED] *= kinds.TRANSACTIONS_AT_FULL_SPEED
-    if _is_single(given, system) or is_application(system):
-        return shares
-    del shares[EVERYDAY]
-    if tells_leader(type(system)):
-        return shares
-    return {**shares, MESSAGES: shares[MESSAGES] * kinds.MESSAGES_WITHOUT_LEADER}
+    return shares
 
 
 def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn: int) -> Scenario:
@@ -264,7 +267,7 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
         drawn=Drawn(kind=kind),
     )
     if kind == EVERYDAY:
-        entries = _entries(plan, listed_faults(given, system), place)
+        entries = _entries(place.due, _entry_seconds(plan, system))
         return replace(plan, drawn=replace(plan.drawn, entries=entries))
     if kind not in (EPISODES, kinds.ONE_NODE):
         return plan
@@ -277,12 +280,15 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
     return replace(plan, drawn=replace(plan.drawn, episodes=first, all_lead=all_lead))
 
 
-def _entries(plan: Scenario, costs_s: Mapping[str, float], place: Place) -> tuple[str, ...]:
-    """Return the first entries that are due, or else random ones; as many as fit into a seed."""
-    draw = Tape(plan.seed).stream("entries")
-    names = place.due or sorted(costs_s, key=lambda _: draw.fraction())
-    sums_s = [*accumulate(costs_s[name] for name in names)]
-    return tuple(names[: max(1, bisect_right(sums_s, _sizes(plan)[EVERYDAY].seconds))])
+def _entries(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
+    """Return the first entries that are `due`, as many as fit into so many `seconds`."""
+    return tuple(due)[: max(1, bisect_right([*accumulate(due.values())], seconds))]
+
+
+def _entry_seconds(plan: Scenario, system: System) -> float:
+    """Return what the entries of one seed may cost."""
+    is_cluster = not is_application(system) and not _is_single(plan, system)
+    return _sizes(plan)[EVERYDAY].seconds * (kinds.CLUSTER_LIST_LENGTH if is_cluster else 1)
 
 
 def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
@@ -324,16 +330,19 @@ def _costs_s(plan: Scenario, system: System) -> list[float]:
 def _time_for_entries(plan: Scenario, system: System, place: Place, left_s: float) -> float:
     """Return the time limit of a seed that ends sooner if its entries are done."""
     cost_s = sum(_costs_s(plan, system))
-    length_s = max(cost_s, _sizes(plan)[EVERYDAY].seconds) * ENTRIES_SLOWER[plan.simulated]
+    length_s = max(cost_s, _entry_seconds(plan, system)) * ENTRIES_SLOWER[plan.simulated]
     if not place.listed:
         left_s = max(LOAD_MIN_S, FIRST_ENTRIES_SHARE * left_s)
     return round(min(length_s, left_s, SECONDS_MAX), 1)
 
 
-def _with_pace(plan: Scenario, draw: Stream) -> Scenario:
+def _with_pace(plan: Scenario, system: System, draw: Stream) -> Scenario:
     """Return `plan` with the rates and the workloads of its kind."""
     is_light = plan.simulated or _leaves_backlog(plan)
-    kind = next(one for one in kinds.KINDS if one.name == plan.kind)
+    # A database comes to its rare places, such as a snapshot, only under the load of episodes.
+    is_of_database = plan.kind == EVERYDAY and not (is_application(system) or _leaves_backlog(plan))
+    name = EPISODES if is_of_database else plan.kind
+    kind = next(one for one in kinds.KINDS if one.name == name)
     load = (kind.simulated if is_light else kind.real_time).load
     drawn = replace(
         plan.drawn,
@@ -341,7 +350,7 @@ def _with_pace(plan: Scenario, draw: Stream) -> Scenario:
         burst=pick(draw, *BURSTS),
         waiting_rate=SIMULATED_WAITING_HZ if is_light else WAITING_HZ,
     )
-    if plan.kind == EVERYDAY or (plan.kind == MESSAGES and _leaves_backlog(plan)):
+    if name == EVERYDAY or (name == MESSAGES and _leaves_backlog(plan)):
         drawn = replace(drawn, burst=1, waiting_rate=BACKLOG_WAITING_HZ)
     plan = replace(plan, rate=pick(draw, *load.rates_hz), drawn=drawn)
     names = workloads_in(plan.workload)

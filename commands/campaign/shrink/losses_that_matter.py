@@ -14,6 +14,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from cluster.trace import Event, WorkLost, ZerosLeft
+from cluster.worlds.disks.file_kinds import file_kind
 from cluster.worlds.disks.mounted.backing import Losable
 from commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from commands.campaign.systems.simulation import simulate_system
@@ -23,7 +24,6 @@ from harness.list_shrinking import shrink_list
 from harness.records.failure_cause import fails_for, main_cause
 from harness.scenario import Scenario
 from harness.store import RunFolder
-from nemesis.episodes.crash_points import file_kind
 
 RERUNS_MAX, TIME_MAX_S = 8, 60.0
 NONE_NEEDED = "none; it also fails if power losses keep everything"

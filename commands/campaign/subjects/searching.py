@@ -13,6 +13,7 @@ from commands.campaign.systems.supported_workloads import Probe
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from harness.store import RunFolder
+from nemesis.episodes.everyday import Seen
 
 
 class Searching(Protocol):
@@ -35,9 +36,15 @@ class Searching(Protocol):
         draw their kind of run too.
         """
 
-    def everyday_faults(self, scenario: Scenario) -> Mapping[str, float]:
-        """Return the list that a search works through first, with the seconds of each entry."""
+    def everyday_faults(self, scenario: Scenario, seen: Seen) -> Mapping[str, float]:
+        """Return the list that a search works through once its runs have `seen` these places, with
+        the seconds of each entry.
+        """
         return {}
+
+    def seeds_per_listed(self, scenario: Scenario) -> int:
+        """Return of how many seeds one works at that list."""
+        return 1
 
     def went_through(
         self,
@@ -47,7 +54,7 @@ class Searching(Protocol):
         *,
         profiles: bool,
     ) -> dict[str, Any]:
-        """Return the fields `happened`, `never` and `never_yet` of the summary of a search that has
+        """Return the fields `happened`, `never`, `never_yet` and `gaps` of a search that has
         passed `workloads` with these summed facts; none if they are not known.
         """
         return {}

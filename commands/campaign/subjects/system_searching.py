@@ -10,7 +10,7 @@ from typing import Any
 from cluster.systems.system import System
 from commands.campaign.project.systems import SystemLoader, with_options
 from commands.campaign.run.outcome import Finished
-from commands.campaign.seeds.seed_plan import Place, listed_faults, plan_seed
+from commands.campaign.seeds.seed_plan import Place, listed_faults, plan_seed, seeds_per_listed
 from commands.campaign.subjects.searching import Searching
 from commands.campaign.systems.faults import faults_left_out
 from commands.campaign.systems.options import system_with_options
@@ -27,6 +27,7 @@ from harness.errors import UserMistake, allowed_names
 from harness.history.joint import JOINABLE
 from harness.scenario import Scenario
 from harness.store import RunFolder
+from nemesis.episodes.everyday import Seen
 
 
 class SystemSearching(Searching):
@@ -54,8 +55,11 @@ class SystemSearching(Searching):
             return ()
         return faults_left_out(scenario, self.system(scenario), profiles=profiles)[0]
 
-    def everyday_faults(self, scenario: Scenario) -> Mapping[str, float]:
-        return listed_faults(scenario, self.system(scenario))
+    def everyday_faults(self, scenario: Scenario, seen: Seen) -> Mapping[str, float]:
+        return listed_faults(scenario, self.system(scenario), seen)
+
+    def seeds_per_listed(self, scenario: Scenario) -> int:
+        return seeds_per_listed(scenario, self.system(scenario))
 
     def went_through(
         self,
@@ -74,7 +78,8 @@ class SystemSearching(Searching):
         has_episodes = draws_episodes(scenario, profiles=profiles)
         soon = [one.words for one in never if one.comes_with_time(drawn, episodes=has_episodes)]
         others = [one.words for one in never if one.words not in soon]
-        return {"happened": happened, "never": [*soon, *others], "never_yet": soon}
+        gaps = [one.words for one in never if not (one.is_listed and one.words in soon)]
+        return {"happened": happened, "never": [*soon, *others], "never_yet": soon, "gaps": gaps}
 
     def system(self, scenario: Scenario) -> System:
         kind = self._loader.kind(scenario.system, scenario.rules)

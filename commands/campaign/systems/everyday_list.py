@@ -1,16 +1,18 @@
-"""The list of everyday faults, as it follows from the description of a system. Pure."""
+"""The list of faults of a system: from its description, and the places that runs saw. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from cluster.node_names import OWN, service_of
+from cluster.rules import Rules
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.compose.programs import is_database
 from cluster.systems.dependency import Dependency
 from cluster.systems.services import has_client, is_worker, kind_of, services_of, tells_leader
 from cluster.systems.system import System
 from nemesis.episodes import everyday
+from nemesis.episodes.everyday import Entry, Fault, Seen, Target
 from nemesis.episodes.schedule import Scope
 
 
@@ -19,22 +21,49 @@ def is_application(system: System) -> bool:
     return bool(services_of(system)) and not tells_leader(type(system))
 
 
-def list_for(system: System, scopes: Iterable[Scope], settle_s: float) -> list[everyday.Entry]:
+def list_for(
+    system: System, scopes: Iterable[Scope], settle_s: float, rules: Rules, seen: Seen
+) -> list[Entry]:
     """Return the entries for the services with these `scopes`, in the order of a search."""
-    entries = []
+    entries: list[Entry] = []
     for scope in scopes:
-        service = service_of(scope.nodes[0])
-        kind = kind_of(system, service)
+        kind = kind_of(system, service_of(scope.nodes[0]))
         is_dependency = _is_dependency(system, scope.nodes[0])
-        faults = [*(everyday.OF_DEPENDENCIES if is_dependency else everyday.OF_OWN_SERVICES)]
-        if service == OWN:
-            faults.append(everyday.BURST)
-        if not is_dependency and not is_worker(kind):  # others may depend on it all the same
-            faults.append(everyday.POWER_LOSS)
-            faults += [] if service == OWN else [everyday.PARTITION]
-        target = everyday.Target(scope, is_dependency, has_client(kind))
-        entries += everyday.entries_of(target, faults, settle_s)
+        service = Target(scope, is_dependency, has_client(kind), is_worker(kind))
+        faults = [one for one in _faults_of(system, service, rules) if service.allows(one)]
+        targets = [service]
+        if rules.lists_places and scope.tells_leader and len(scope.nodes) > 1 and not is_dependency:
+            targets = [service._replace(role=role) for role in ("follower", "leader")]
+        for fault in faults:
+            hit = [service] if fault in everyday.OF_ALL_NODES else targets
+            hit = hit[:1] if fault == everyday.MISSED_WRITES else hit
+            entries += [Entry(target, fault, settle_s) for target in hit]
+        for target in targets if rules.lists_places and not is_dependency else ():
+            entries += everyday.entries_at_places(target, seen)
     return everyday.cheapest_first(entries)
+
+
+def _faults_of(system: System, service: Target, rules: Rules) -> Iterator[Fault]:
+    """Yield the faults that a service gets wherever it may be."""
+    is_own = service_of(service.scope.nodes[0]) == OWN
+    is_cluster = is_own and len(service.scope.nodes) > 1 and not is_application(system)
+    yield from everyday.OF_DEPENDENCIES if service.is_dependency else everyday.OF_OWN_SERVICES
+    if is_own:
+        yield everyday.BURST
+    if service.is_dependency:
+        return
+    if not service.is_worker:  # others may depend on it all the same
+        yield everyday.POWER_LOSS
+        if is_cluster or not is_own:
+            yield everyday.PARTITION
+    if rules.lists_places:
+        yield from (everyday.IDLE_RESTARTS, everyday.WRONG_CLOCK)
+        if service.scope.maintenance:
+            yield everyday.MAINTENANCE
+        if is_application(system):
+            yield everyday.LONG_OUTAGE
+        if is_cluster:
+            yield everyday.MISSED_WRITES
 
 
 def _is_dependency(system: System, node: str) -> bool:

@@ -23,10 +23,12 @@ from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import at_services, further_scopes, last_episodes
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS, Generatorish
+from harness.list_entries import fault_and_place, target_and_fault
 from harness.runner.client import Nemesis
 from harness.scenario import ALL_NEMESES, Drawn, Scenario, workloads_in
 from nemesis.catalogue import nemeses_in, strikes_of
-from nemesis.episodes.everyday import EVERYDAY, Entry, everyday_episodes
+from nemesis.episodes.entry_steps import everyday_episodes
+from nemesis.episodes.everyday import EVERYDAY, Entry, Seen
 from nemesis.episodes.program_schedule import (
     MESSAGES,
     OPENINGS,
@@ -85,7 +87,8 @@ def system_faults(run: ResolvedRun, *ending: Nemesis) -> SystemFaults:
     pace = INTERVALS_S if scenario.nemesis else _UNNAMED_S
     packages = at_services(random_packages(names, options, pace), run, options)
     if "scope" in options and scenario.kind == EVERYDAY:
-        episodes = everyday_episodes(planned_entries(run), scenario.rate)
+        entries, is_repeat = planned_entries(run), scenario.drawn.is_repeat
+        episodes = everyday_episodes(entries, scenario.rate, is_repeat=is_repeat)
         packages = [msgspec.structs.replace(packages[0], generator=episodes)]
     package = with_ending(packages, ending, first=strikes)
     if "scope" in options:
@@ -104,23 +107,27 @@ def _closing(run: ResolvedRun, scope: Scope) -> Generatorish:
     return [before_closing(scope, all_lead=run.scenario.drawn.all_lead), crashes]
 
 
-def everyday_list(run: ResolvedRun) -> list[Entry]:
-    """Return the everyday faults of an application or a single server; a cluster has none."""
+def everyday_list(run: ResolvedRun, seen: Seen) -> list[Entry]:
+    """Return the list of faults of a system whose runs have `seen` these places."""
     system = run.system
-    if not is_application(system) and len(run.nodes) > 1:
+    if not (run.rules.lists_places or is_application(system) or len(run.nodes) == 1):
         return []
     own = episode_scope(run)
     stated = {} if "settle_s" in system.options else run.scenario.options
     scopes = [*further_scopes(system, own), own]
-    return list_for(system, scopes, stated.get("settle_s", system.settle_s))
+    return list_for(system, scopes, stated.get("settle_s", system.settle_s), run.rules, seen)
 
 
 def planned_entries(run: ResolvedRun) -> list[Entry]:
     """Return the entries of a seed. Raises UserMistake for one that it cannot have."""
-    possible = {entry.name: entry for entry in everyday_list(run)}
+    entries = []
     for name in run.scenario.drawn.entries:
+        target, fault = target_and_fault(name)
+        place = fault_and_place(fault)[1]
+        possible = {one.name: one for one in everyday_list(run, {target: {str(place): 1}})}
         check_word(f"drawn.entries in the world {run.scenario.world}:", name, possible)
-    return [possible[name] for name in run.scenario.drawn.entries]
+        entries.append(possible[name])
+    return entries
 
 
 def awaits_work(scenario: Scenario) -> bool:

@@ -28,13 +28,15 @@ _ANY_FAULT: Final = (*_CRASHES, "pause", "partition")
 
 class Never(NamedTuple):
     """Something that never happened in a search. More time would bring it about if it `may_come`,
-    and the search draws one of `faults` and has `episodes`, as far as it needs these.
+    and the search draws one of `faults` and has `episodes`, as far as it needs these. If it
+    `is_listed`, a list of faults that is not done yet says the same.
     """
 
     words: str
     may_come: bool = False
     faults: tuple[str, ...] = ()
     episodes: bool = False
+    is_listed: bool = False
 
     def comes_with_time(self, drawn: Collection[str], *, episodes: bool) -> bool:
         """Return whether a search that draws these faults only has to go on."""
@@ -44,6 +46,10 @@ class Never(NamedTuple):
 
 def _not_yet(words: str, *faults: str, episodes: bool = False) -> Never:
     return Never(words, may_come=True, faults=faults, episodes=episodes)
+
+
+def _on_the_list(words: str, *faults: str, episodes: bool = False) -> Never:
+    return _not_yet(words, *faults, episodes=episodes)._replace(is_listed=True)
 
 
 def draws_episodes(scenario: Scenario, *, profiles: bool = True) -> bool:
@@ -90,7 +96,7 @@ def left_out(
     soon, never = [], []
     is_yaml = is_only_yaml(type(system))
     if missed := [what for what, (name, count) in counts.items() if name in drawn and not count]:
-        soon.append(_not_yet(f"no node had {_listed(missed)}: search longer"))
+        soon.append(_on_the_list(f"no node had {_listed(missed)}: search longer"))
     # A nemesis such as ``timed`` makes the kinds of fault of others.
     if not_drawn := [name for name in not_drawn if name not in struck_kinds(facts)]:
         stated = "faults in x-reprise at the top" if is_yaml else "the attribute faults"
@@ -157,7 +163,7 @@ def _no_call(name: str, episodes: Mapping[str, int]) -> Never:
     if failed > 1:
         return Never(f"{name} was called {failed:,} times and failed each time")
     words = f"{name} was called once and failed" if failed else f"{name} was not called"
-    return _not_yet(words, *_CRASHES, episodes=True)
+    return _not_yet(words, *_CRASHES, episodes=True)._replace(is_listed=not failed)
 
 
 def went_through(
@@ -177,12 +183,16 @@ def went_through(
     rows = [
         ("successful operations", succeeded, Never("no operation succeeded")),
         *(_of_a_cluster(facts, system) if nodes > 1 and is_replicated else ()),
-        ("restarts", facts.get("restarts", 0), _not_yet("no node was restarted", *_CRASHES)),
-        ("power losses", facts.get("power_losses", 0), _not_yet("no node lost its power", "power")),
+        ("restarts", facts.get("restarts", 0), _on_the_list("no node was restarted", *_CRASHES)),
+        (
+            "power losses",
+            facts.get("power_losses", 0),
+            _on_the_list("no node lost its power", "power"),
+        ),
         (
             "crashes at learned steps",
             episodes.get("crash points", 0),
-            _not_yet(no_step, *_CRASHES, episodes=True),
+            _on_the_list(no_step, *_CRASHES, episodes=True),
         ),
         (
             "files made, renamed or deleted under load",
@@ -235,6 +245,6 @@ def _of_a_cluster(facts: Mapping[str, Any], system: type[System]) -> list[tuple[
         (
             "stretches of writes that a node missed",
             facts.get("episodes", {}).get("writes without a node", 0),
-            _not_yet(none_behind, *_ANY_FAULT, episodes=True),
+            _on_the_list(none_behind, *_ANY_FAULT, episodes=True),
         ),
     ]

@@ -1,36 +1,46 @@
 """Counts what the episodes of a run achieved (`nemesis.episodes`). Always valid."""
 
 from collections import Counter, defaultdict
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
+from harness.checkers.run.missed_faults import begun_faults
+from harness.checkers.run.struck_faults import CRASHES, struck_faults
 from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS
+from harness.list_entries import IDLE, ChildPlace, FilePlace, fault_and_place, target_and_fault
 
 LAST_EPISODE = "last_episode_at_ns"
 """The fact for when the last episode began. That may be long after the time limit."""
 OVERDUE = "runs whose faults ended early because work stood still"
 """One of the counts."""
 ENTRY = "entry"
-"""The field that names an episode on the list of everyday faults."""
-NO_FAULT = "burst"
-"""The one entry that is not meant to hit a node."""
+"""The field that names an episode on the list of faults, see `harness.list_entries`."""
 ENTRIES_BEGUN, ENTRIES_DONE = "everyday_faults_begun", "everyday_faults_done"
+ENTRIES_STRUCK, ENTRIES_MISSED = "everyday_faults_struck", "everyday_faults_without_effect"
 ENTRIES_VOID = "everyday_faults_without_target"
-"""The facts that count each entry. One is also done if it found no process or message to strike."""
+"""The facts that count each entry. One that comes to its end is done if its fault has struck, or if
+it found no process or message to strike. Otherwise it has missed.
+"""
 MESSAGES_TRIED = "messages_tried"
 """The fact that has for each entry the kinds of message that have had their turn."""
+PLACES = "places_seen"
+"""The field and the fact that say how often each target came to each place."""
 
-
-def entry_name(service: str, fault: str) -> str:
-    """Return the name of an entry."""
-    return f"{service}: {fault}"
-
-
-def service_and_fault(entry: str) -> tuple[str, str]:
-    """Return the parts of an `entry_name`."""
-    service, _, fault = entry.rpartition(": ")
-    return service, fault
+_EFFECTS = {
+    **dict.fromkeys(("kill", "long outage", "two idle restarts"), "kill"),
+    **dict.fromkeys(("crashes at messages", "lost replies"), "kill"),
+    **dict.fromkeys(("clean stop", "restart"), "clean-stop"),
+    "kill of one process": "kill-process",
+    "power loss": "power",
+    "long pause": "pause",
+    **dict.fromkeys(("partition", "missed writes"), "cut"),
+    "wrong clock": "clock-set",
+    "full disk": "disk-full",
+    "failing disk": "disk-eio",
+}
+"""The fault of an entry -> its name in the record of faults. The other entries are no faults."""
 
 
 class EpisodeFacts:
@@ -58,16 +68,43 @@ class EpisodeFacts:
 
 def _of_entries(run: Run) -> dict[str, Any]:
     facts: defaultdict[str, dict[str, Any]] = defaultdict(dict)
-    values = (one.value or {} for one in run.history if one.process == NEMESIS)
-    for value in values:
+    if not any(one.process == NEMESIS and ENTRY in (one.value or ()) for one in run.history):
+        return facts
+    for begun in begun_faults(run.history, struck_faults(run)):
+        value = (begun.completion and begun.completion.value) or {}
+        for target, places in value.get(PLACES, {}).items():
+            facts[PLACES].setdefault(target, Counter()).update(places)
         if ENTRY not in value or "counts" not in value:
             continue
-        entry = value[ENTRY]
-        facts[ENTRIES_BEGUN][entry] = 1
         if value.get("messages"):
-            facts[MESSAGES_TRIED][entry] = dict.fromkeys(value["messages"], 1)
-        if not value.get("is_cut_short") and not value.get("messages_left"):
-            facts[ENTRIES_DONE][entry] = 1
-            if not value["nodes"] and service_and_fault(entry)[1] != NO_FAULT:
-                facts[ENTRIES_VOID][entry] = 1
+            facts[MESSAGES_TRIED][value[ENTRY]] = dict.fromkeys(value["messages"], 1)
+        for fact in _outcomes(value, {one.fault for one in begun.struck}):
+            facts[fact][value[ENTRY]] = 1
+    for target, places in facts.get(PLACES, {}).items():
+        facts[PLACES][target] = dict(places)
     return facts
+
+
+def _outcomes(value: Mapping[str, Any], struck: Collection[str]) -> list[str]:
+    """Return the facts that count an entry, during which these kinds of fault have `struck`."""
+    fault, place = fault_and_place(target_and_fault(value[ENTRY])[1])
+    effect = "kill-process" if isinstance(place, ChildPlace) else _EFFECTS.get(fault)
+    has_struck = effect is None or effect in struck
+    if isinstance(place, FilePlace) and effect in CRASHES:  # other crashes only lead up to it
+        has_struck = has_struck and bool(value.get("struck"))
+    if fault == "maintenance":
+        has_struck = all(map(value["counts"].get, _failed_maintenance(value["counts"])))
+    facts = [ENTRIES_BEGUN, *[ENTRIES_STRUCK] * has_struck]
+    if value.get("is_cut_short") or value.get("messages_left"):
+        return facts
+    if has_struck:
+        return [*facts, ENTRIES_DONE]
+    # A place was seen, so it is there. Only a child may live for no longer than its job.
+    may_be_void = not place or (isinstance(place, ChildPlace) and place.moment == IDLE)
+    is_void = may_be_void and not value["nodes"] and not value.get("messages")
+    return [*facts, ENTRIES_DONE, ENTRIES_VOID] if is_void else [*facts, ENTRIES_MISSED]
+
+
+def _failed_maintenance(counts: Collection[str]) -> list[str]:
+    """Return the names that count the successes of those operations which have also failed."""
+    return [name.removeprefix("failed ") for name in counts if name.startswith("failed ")]

@@ -36,6 +36,7 @@ that they were aimed at: a power loss, for example, also hits the disk of a node
 _OF_STEPS: Final[Mapping[str, Sequence[str]]] = {
     "kill": ("kill",),
     "kill-process": ("kill-process",),
+    "kill-child": ("kill-process",),
     "stop": ("clean-stop", "kill"),  # a process that does not stop in time is killed
     "pause": ("pause",),
     "cut": ("cut",),

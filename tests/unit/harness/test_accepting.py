@@ -7,8 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.trace import Repaired, Stopped, WorkLost
+from commands.campaign.search.fact_sums import summed_facts
 from commands.campaign.search.run_record import RunRecord
-from commands.campaign.search.verdict import Demands, judge_search, summed_facts
+from commands.campaign.search.verdict import Demands, judge_search
 from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.composition import compose_checkers

@@ -18,13 +18,14 @@ from commands.campaign.run.cutting_off import cutting_off
 from commands.campaign.search import budget
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.determinism_check import NotDeterministic
+from commands.campaign.search.fact_sums import sum_facts
 from commands.campaign.search.job import run_seeds
 from commands.campaign.search.many_seeds import Search, SearchState, search
 from commands.campaign.search.planner import PLAIN, SearchMode
 from commands.campaign.search.reruns import confirm
 from commands.campaign.search.run_record import RunRecord
 from commands.campaign.search.runner import Order, Runner
-from commands.campaign.search.verdict import Demands, judge_search, sum_facts
+from commands.campaign.search.verdict import Demands, judge_search
 from commands.cli.options import known
 from harness.records.coverage_files import read_coverage
 from harness.run_result import RunResult

@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.fact_sums import summed_facts
 from commands.campaign.search.reruns import can_confirm, second_try
 from commands.campaign.search.run_record import (
     COUNTED,
@@ -18,7 +19,7 @@ from commands.campaign.search.run_record import (
     result_of,
     without_results,
 )
-from commands.campaign.search.verdict import Demands, judge_search, summed_facts
+from commands.campaign.search.verdict import Demands, judge_search
 from harness.checkers.run.shared_data import DISTURBED
 from harness.run_result import RunResult
 from harness.scenario import Drawn, Scenario

@@ -131,11 +131,11 @@ def test_failovers_are_interrupted_at_different_syncs() -> None:
 
 
 def test_a_single_node_has_every_kind_in_two_runs_and_maintenance_first() -> None:
-    """They lack those that need a cluster."""
+    """They lack those that need a cluster, and the errors of disks, which its list has."""
     first, second = planned(3, nodes=1)
 
     assert first[0] == "all_maintenance"
-    assert {*first, *second} >= {*KINDS, "torn_writes"}
+    assert {*first, *second} >= {*KINDS, "torn_writes"} - {"failing_disk"}
 
 
 def test_no_sync_fails_where_a_power_loss_is_not_survived() -> None:

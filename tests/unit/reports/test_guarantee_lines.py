@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from commands.campaign.reference.simulation import simulate
-from commands.cli.output import WIDTH, finding_lines, guarantee_lines, print_worlds
+from commands.cli.output import finding_lines, guarantee_lines, print_worlds
+from commands.cli.wrapping import WIDTH
 from harness.checkers.checker import check_safely
 from harness.checkers.evidence import EVIDENCE_MAX
 from harness.run_result import Summary

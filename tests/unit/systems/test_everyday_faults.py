@@ -1,4 +1,4 @@
-"""The search of an application works through a list of faults, across its seeds and jobs."""
+"""The search of a system works through a list of faults, across its seeds and jobs."""
 
 import tomllib
 from math import inf
@@ -7,39 +7,72 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from cluster.trace import Fault, Stopped
+from cluster.worlds.disks.mounted.crash_gate import CrashGate
+from cluster.worlds.disks.mounted.device import Device, DeviceFault
 from cluster.worlds.tape import Stream
 from cluster.worlds.time_spent import LATE_EFFECTS, LOAD, RECOVERIES, SPENT, TimeSpent
-from commands.campaign.search.checklist import TRIES_MAX, Checklist
+from cluster.worlds.world import DiskCrash
+from commands.campaign.search.checklist import MISSES_MAX, TRIES_MAX, Checklist
 from commands.campaign.search.planner import Planner, SearchMode
 from commands.campaign.search.run_record import AttemptResult, RunRecord
-from commands.campaign.search.verdict import Demands, everyday_table, judge_search
+from commands.campaign.search.verdict import Demands, judge_search
 from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.faults import everyday_list
+from commands.campaign.systems.faults import everyday_list, planned_entries
 from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.checker import Run
 from harness.checkers.run.episode_facts import EpisodeFacts
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
+from harness.list_entries import fault_and_place, target_and_fault
 from harness.scenario import Drawn, Scenario, dump_scenario
-from nemesis.episodes.everyday import EVERYDAY, draw_entry
+from nemesis.episodes.entry_steps import draw_entry
+from nemesis.episodes.everyday import EVERYDAY
 from nemesis.episodes.steps import check_steps
-from reports.accounts import everyday_phrase, thin_phrase
+from reports.accounts import thin_phrase
 
 OUTBOX = str(Path(__file__).parents[3] / "examples/applications/outbox/system.py")
 OF_OWN = {"clean stop", "kill", "long pause", "kill of one process", "crashes at messages"}
+NEW = {"two idle restarts", "long outage"}
+DRAW = Stream("entries", 0)
+LOG, RENAME = "at write of log while serving", "at rename of snapshot while serving"
+ALL_FAULTS = ("clean-stop", "kill-process", "pause", "cut", "clock-set", "disk-full", "disk-eio")
 
 
-def planner(earlier=(), **fields):
+def planner(earlier=(), listed=None, **fields):
     usual = {"workload": "jobs", "system": OUTBOX, "world": "local", "nodes": 1}
     mode = SearchMode(profiles=True, chosen=frozenset(fields))
-    return Planner(Scenario(**usual | fields), None, mode, earlier)
+    return Planner(Scenario(**usual | fields), None, mode, earlier, listed=listed)
 
 
-def facts_of(*entries, **completion):
-    """Return the facts of a run whose episodes have these fields in their `completion`."""
-    values = [{"entry": one, "counts": {}, "nodes": ["n1"], **completion} for one in entries]
-    history = [Operation(process=NEMESIS, type="info", f="episode", value=one) for one in values]
-    run = Run(nodes=("n1",), history=history, trace=[], options={}, final_state={})
+def checklist_of(*entries, **more):
+    return Checklist(lambda _: dict.fromkeys(entries, 1), every=1, is_repeatable=False, **more)
+
+
+def facts_of(*entries, faults=(*ALL_FAULTS, "kill", "power"), **completion):
+    """Return the facts of a run in whose episodes `faults` strike, and which have these fields in
+    their `completion`.
+    """
+    history, trace = [], []
+    for number, entry in enumerate(entries):
+        done = {"counts": {}, "nodes": ["n1"], "struck": {"n1": "there"}, **completion}
+        for at_ns, value in ((10 * number, {}), (10 * number + 9, done)):
+            fields = {"f": "episode", "time_ns": at_ns, "value": {"entry": entry, **value}}
+            history.append(Operation(process=NEMESIS, type="info", **fields))
+        where = {"node": "n1", "incarnation": number, "at_ns": 10 * number + 5}
+        trace += [
+            Stopped(cause=fault, exit_code=-9, **where)
+            if fault in ("kill", "power")
+            else Fault(action=fault, target="n1>n2" if fault == "cut" else "n1", **where)
+            for fault in faults
+            if fault != "clean-stop"
+        ]
+        if "clean-stop" in faults:
+            trace += [
+                Fault(action="clean-stop", target="n1", **where),
+                Stopped(cause="stop", exit_code=0, **where),
+            ]
+    run = Run(nodes=("n1",), history=history, trace=trace, options={}, final_state={})
     return EpisodeFacts().check(run).facts
 
 
@@ -47,45 +80,193 @@ def record_of(facts, seed=0, *, valid=True):
     return RunRecord(seed, valid, "", facts, 0.0)
 
 
-def finish(search, attempt, count=None):
+def finish(search, attempt, count=None, **completion):
     """Let the seed complete its first `count` entries."""
-    record = record_of(facts_of(*attempt.scenario.drawn.entries[:count]), attempt.scenario.seed)
+    facts = facts_of(*attempt.scenario.drawn.entries[:count], **completion)
+    record = record_of(facts, attempt.scenario.seed)
     search.learn_from_seed(AttemptResult(attempt, record, [], {}))
     return record
 
 
+def listed(seen=None, **fields):
+    search = planner(**fields)
+    return [*search.searching.everyday_faults(search.scenario, seen or {})]
+
+
 def faults_by_service(**fields):
-    table = everyday_table([], planner(**fields).everyday)
-    return {service: {*faults} for service, faults in table.items()}
+    return {target: {*faults} for target, faults in planner(**fields).checklist.table().items()}
 
 
 def test_the_list_follows_from_the_description():
     """Own services and dependencies have different faults."""
     assert faults_by_service() == {
-        "system": {*OF_OWN, "burst", "power loss"},
-        "relay": OF_OWN,
+        "system": {*OF_OWN, *NEW, "burst", "power loss"},
+        "relay": {*OF_OWN, *NEW},
         "db": {"restart", "power loss", "partition", "lost replies"},
     }
 
 
 def test_the_list_has_only_what_applies():
-    """Containers show no messages; clusters and named faults have no list."""
+    """Containers show no messages, and named faults have no list."""
     assert faults_by_service(world="docker")["db"] == {"restart", "power loss", "partition"}
-    assert faults_by_service(system="redis", workload="set") == {
-        "system": {*OF_OWN, "burst", "power loss"}
-    }
-    assert not faults_by_service(system="etcd", workload="set", nodes=3)
     assert not faults_by_service(nemesis=["kill"])
+
+
+def test_a_cluster_has_entries_for_each_role():
+    """What hits all nodes, or any, is the service's."""
+    of_roles = {*OF_OWN, "power loss", "partition"} - {"crashes at messages"}
+
+    assert faults_by_service(system="etcd", workload="set", nodes=3) == {
+        "system": {
+            "burst",
+            "maintenance",
+            "crashes at messages",
+            "wrong clock",
+            "two idle restarts",
+        },
+        "system follower": {*of_roles, "missed writes"},
+        "system leader": of_roles,
+    }
+
+
+def test_earlier_rules_keep_their_list():
+    """It has no places, and a cluster has none."""
+    old = {"workload": "set", "options": {"workload_rules": 7}}
+
+    assert {*listed({"system": {LOG: 9}}, system="redis", **old)} == {
+        f"system: {fault}" for fault in (*OF_OWN, "burst", "power loss")
+    }
+    assert not listed(system="etcd", nodes=3, **old)
+
+
+def test_each_place_that_was_seen_gets_its_faults_and_the_rare_one_first():
+    """A disk fails once for each kind of file, where that is the easiest."""
+    places = {LOG: 900, RENAME: 3, "at fsync of log while starting": 2}
+    places |= {"at write of log while starting": 2, "of child 2 while busy": 1}
+
+    names = listed({"system": places}, system="redis", workload="set")
+
+    faults = [target_and_fault(name)[1] for name in names]
+    assert {fault for fault in faults if fault_and_place(fault)[1]} == {
+        *(f"{how} {one}" for how in ("kill", "power loss") for one in places if "at " in one),
+        f"full disk {LOG}",
+        "failing disk at fsync of log while starting",
+        "kill of child 2 while busy",
+        "kill of child 2 while idle",
+    }
+    assert faults.index(f"power loss {RENAME}") < faults.index(f"kill {LOG}")
+
+
+def test_disks_fail_only_where_the_system_allows_it_and_dependencies_keep_their_files():
+    """The outbox has the default faults."""
+    new = {*listed({"relay": {LOG: 9}, "db": {LOG: 9}})} - {*listed()}
+
+    assert new == {f"relay: kill {LOG}", f"relay: power loss {LOG}"}
+
+
+def test_many_files_do_not_keep_the_other_faults_waiting():
+    """Each further place comes later."""
+    places = {f"at write of {name}.db while serving": 5 for name in "abcdefghijklmnopqrstuvwxyz"}
+
+    names = listed({"system": places}, system="redis", workload="set")
+
+    assert names.index("system: power loss") < len(names) / 3
+
+
+def test_files_with_random_names_are_one_kind():
+    """Otherwise the list would never end, and no entry would come to its place."""
+    names = ("tmpabcdefgh", "tmpq_x*kkly", "tmpzzyyxxww")
+    places = {f"at {op} of {name} while serving": 1 for name in names for op in ("create", "write")}
+    places |= {f"at create of {name}.new while serving": 4 for name in ("index", "state", "views")}
+
+    found = listed({"relay": places})
+
+    files = {place.files for one in found if (place := fault_and_place(one)[1])}
+    assert files == {"tmp?*", "index.new", "state.new", "views.new"}
+
+
+@pytest.mark.parametrize(("system", "nodes"), [("redis", 1), ("etcd", 3)])
+@pytest.mark.parametrize("is_repeat", [False, True])
+def test_the_name_of_an_entry_is_all_that_its_seed_needs(system, nodes, is_repeat):
+    """That holds for any name of a file, in each phase."""
+    phases = ("serving", "starting", "catching up", "running compact")
+    odd = "it's: a of b while c"
+    places = {f"at {op} of {odd} while {one}": 1 for one in phases for op in ("write", "fsync")}
+    places |= {"at fsync_dir of . while starting after a stop": 1, "of child 8 while busy": 1}
+    fields = {"system": system, "workload": "set", "nodes": nodes}
+    names = listed(dict.fromkeys(("system", "system follower"), places), **fields)
+    drawn = Drawn(kind=EVERYDAY, entries=tuple(names))
+    run = resolve(Scenario(world="local", nemesis=["episodes"], drawn=drawn, **fields))
+
+    entries = planned_entries(run)
+
+    assert [entry.name for entry in entries] == names
+    assert any(odd in name for name in names)
+    for entry in entries:
+        steps = draw_entry(entry, "n1", 20, Stream("entry", 1), is_repeat=is_repeat)
+        check_steps({"steps": steps}, run.nodes)
+        assert steps[-1] == "await-work"
+
+
+def test_the_places_of_one_seed_are_entries_of_the_next():
+    """They come before the faults that cost more."""
+    search = planner(system="redis", workload="set")
+    seeds = [search.next_attempt() for _ in range(2)]
+
+    finish(search, seeds[1], 1, places_seen={"system": {RENAME: 1}})
+
+    seeds = [search.next_attempt().scenario for _ in range(2)]
+    assert f"system: kill {RENAME}" in seeds[1].drawn.entries[:3]
+
+
+@pytest.mark.parametrize(("system", "nodes", "every"), [("redis", 1, 2), ("etcd", 3, 3)])
+def test_most_seeds_of_a_cluster_are_left_to_random_episodes(system, nodes, every):
+    """However long its list is."""
+    places = {f"at write of {name} while serving": 1 for name in "abcdefghijklmnopqrstuvwxyz"}
+    seen = dict.fromkeys(("system", "system leader"), places)
+    search = planner(listed={"places_seen": seen}, system=system, workload="set", nodes=nodes)
+
+    kinds = [search.next_attempt().scenario.kind for _ in range(12)]
+
+    assert kinds.count(EVERYDAY) == 12 / every
+
+
+def test_after_its_list_an_application_gets_episodes_and_random_entries():
+    """These come in other combinations than on the list, and all under a light load."""
+    search, seeds = planner(), []
+    for _ in range(20):
+        seeds.append((attempt := search.next_attempt()).scenario)
+        finish(search, attempt)
+
+    repeats = [one for one in seeds if one.drawn.is_repeat]
+    assert len({one.drawn.entries for one in repeats}) == len(repeats) > 4
+    assert sum(one.kind == "episodes" for one in seeds) > len(repeats)
+    assert max(one.rate for one in seeds if one.kind == EVERYDAY) <= 20
+
+
+def test_the_next_search_goes_on_where_one_has_stopped_and_begins_anew_after_the_end():
+    """So short nights cover a long list."""
+    nights, progress = [], {}
+    while progress or not nights:
+        search = planner(listed=msgspec.json.decode(msgspec.json.encode(progress)))
+        attempt = search.next_attempt()
+        finish(search, attempt, 5, places_seen={"relay": {LOG: 1}})
+        nights.append(attempt.scenario.drawn.entries[:5])
+        progress = search.checklist.for_next_search()
+
+    assert sorted(sum(nights, ())) == sorted(listed({"relay": {LOG: 1}}))
+    assert search.checklist.table()["system"]["burst"] == "tried earlier"
+    assert [*search.checklist.own_entries()] == [*nights[-1]]
 
 
 def test_seeds_that_run_at_once_share_the_list_and_random_kinds_follow():
     """Each is a scenario that a file holds whole."""
     search = planner()
 
-    seeds = [search.next_attempt().scenario for _ in range(3)]
+    seeds = [search.next_attempt().scenario for _ in range(6)]
 
-    assert [entry for one in seeds for entry in one.drawn.entries] == [*search.everyday]
-    assert [one.kind for one in seeds] == [EVERYDAY, EVERYDAY, "episodes"]
+    assert [entry for one in seeds for entry in one.drawn.entries] == listed()
+    assert [one.kind for one in seeds] == [*[EVERYDAY] * 4, "episodes", "episodes"]
     subject_of(OUTBOX).check(seeds[0])
     assert msgspec.convert(tomllib.loads(dump_scenario(seeds[0])), Scenario) == seeds[0]
 
@@ -96,7 +277,7 @@ def test_what_a_seed_had_no_time_for_comes_next_also_after_an_interruption():
     record = finish(search, search.next_attempt(), 2)
 
     for one in (search, planner([record])):
-        assert one.next_attempt().scenario.drawn.entries[0] == [*search.everyday][2]
+        assert one.next_attempt().scenario.drawn.entries[0] == listed()[2]
 
 
 def test_simulated_seeds_do_not_depend_on_the_number_of_jobs():
@@ -104,12 +285,14 @@ def test_simulated_seeds_do_not_depend_on_the_number_of_jobs():
 
     def seeds_with(jobs):
         search, running, seeds = planner(world="sim"), [], []
-        while len(seeds) < 14:
+        while len(seeds) < 30:
             if len(running) < jobs and (attempt := search.next_attempt()):
                 running.append(attempt)
                 seeds.append(attempt.scenario)
             else:
-                finish(search, running.pop(0), 2)
+                attempt = running.pop(0)
+                seen = {"relay": {f"at write of {'f' * (attempt.number % 4)}x while serving": 1}}
+                finish(search, attempt, 2, places_seen=seen)
         return seeds
 
     assert seeds_with(1) == seeds_with(4)
@@ -117,24 +300,27 @@ def test_simulated_seeds_do_not_depend_on_the_number_of_jobs():
 
 def test_kinds_of_message_are_carried_to_the_next_seed_behind_untried_entries():
     """The entry is done only when no kind is left."""
-    checklist = Checklist(["a: messages", "b: kill"], is_repeatable=False)
+    checklist = checklist_of("a: messages", "b: kill")
     checklist.hand_out(0, ["a: messages"])
 
-    checklist.learn(0, facts_of("a: messages", messages=["SET"], messages_left=1), is_judged=True)
+    checklist.learn(0, record_of(facts_of("a: messages", messages=["SET"], messages_left=1)))
 
-    assert checklist.due() == ("b: kill", "a: messages")
+    assert [*checklist.due(1, DRAW)] == ["b: kill", "a: messages"]
     assert checklist.hand_out(1, ["a: messages"]) == {"a: messages": ("SET",)}
 
 
 def test_an_entry_that_is_never_judged_makes_room_in_the_end():
     """An accepted cause may mask each of its runs."""
-    checklist = Checklist(["a: kill"], is_repeatable=False)
+    checklist = checklist_of("a: kill")
     for number in range(TRIES_MAX):
-        assert checklist.due() == ("a: kill",)
+        assert checklist.due(number, DRAW)
+        assert not checklist.is_repeating
         checklist.hand_out(number, ["a: kill"])
-        checklist.learn(number, facts_of("a: kill"), is_judged=False)
+        checklist.learn(number, record_of(facts_of("a: kill"), valid="unknown"))
 
-    assert checklist.due() == ()
+    assert checklist.due(TRIES_MAX, DRAW)
+    assert checklist.is_repeating
+    assert checklist.table() == {"a": {"kill": "never completed"}}
 
 
 @pytest.mark.parametrize("left_s", [20, 108, inf])
@@ -152,7 +338,7 @@ def test_entries_end_with_a_wait_for_work_and_strike_busy_and_idle_services():
     """A pause outlasts the settle_s that the user gave."""
     seed = planner(options={"settle_s": 9}).next_attempt().scenario
     drawn = {}
-    for entry in everyday_list(resolve(seed, subject_of(OUTBOX).searching.system(seed))):
+    for entry in everyday_list(resolve(seed, subject_of(OUTBOX).searching.system(seed)), {}):
         for number in range(12):
             steps = draw_entry(entry, entry.target.scope.nodes[0], 20, Stream("entry", number))
             check_steps({"steps": steps}, ("n1", "db-1", "relay-1"))
@@ -174,30 +360,57 @@ def test_an_entry_that_the_system_lacks_is_refused():
 
 def test_a_pass_is_thin_until_the_list_is_done():
     """It says what took the time. An entry that was cut short is not done."""
-    demands = Demands(everyday={"a: kill": 1, "a: pause": 3})
+    demands = Demands(everyday={"a: kill": 1, "a: long pause": 3})
     first = record_of({**facts_of("a: kill"), SPENT: {LOAD: 3, LATE_EFFECTS: 2}})
-    cut = record_of(facts_of("a: pause", is_cut_short=True))
+    cut = record_of(facts_of("a: long pause", is_cut_short=True))
 
     thin = judge_search([first, cut], demands, 60).thin
 
-    assert thin_phrase(thin) == "thin: 1 everyday fault still to try (--budget 5m should do)"
+    assert thin_phrase(thin) == "thin: 1 fault of the list still to try (--budget 5m should do)"
     assert thin["time"].startswith("40 % of the time went into the watch for late effects; ")
-    assert not judge_search([first, record_of(facts_of("a: pause"))], demands, 60).thin
+    assert not judge_search([first, record_of(facts_of("a: long pause"))], demands, 60).thin
 
 
-def test_only_a_fault_that_struck_in_a_judged_run_is_shown_as_tried():
-    """The others have their own words."""
-    records = [
-        record_of(facts_of("a: burst", "a: process", nodes=[])),
-        record_of(facts_of("a: messages", messages_left=2)),
-        record_of(facts_of("a: kill"), valid="unknown"),
-    ]
+@pytest.mark.parametrize(
+    ("fault", "happened", "state"),
+    [
+        ("burst", {"faults": (), "nodes": []}, "tried"),
+        (f"full disk {LOG}", {"faults": ("disk-full", "kill")}, "tried"),
+        (f"full disk {LOG}", {"faults": ("disk-eio", "kill")}, "no effect"),
+        (f"kill {LOG}", {"faults": ("kill",)}, "tried"),
+        (f"kill {LOG}", {"faults": ("kill",), "struck": {}}, "no effect"),
+        (f"power loss {LOG}", {"faults": (), "nodes": [], "struck": {}}, "no effect"),
+        ("maintenance", {"counts": {"failed maintenance a": 1, "maintenance a": 2}}, "tried"),
+        ("maintenance", {"counts": {"failed maintenance a": 1, "maintenance b": 2}}, "no effect"),
+        ("clean stop", {"faults": ("kill",)}, "no effect"),
+        ("kill of child 2 while busy", {"faults": (), "nodes": []}, "no effect"),
+        ("kill of child 2 while idle", {"faults": (), "nodes": []}, "nothing to strike"),
+        ("kill of one process", {"faults": (), "nodes": []}, "nothing to strike"),
+        ("crashes at messages", {"messages_left": 2}, "in part"),
+        ("long pause", {"faults": (), "is_cut_short": True}, "not yet"),
+    ],
+)
+def test_an_entry_is_tried_only_if_the_record_of_faults_has_its_effect(fault, happened, state):
+    """Another fault of its episode does not do."""
+    checklist = checklist_of(f"a: {fault}")
+    for number in range(MISSES_MAX):
+        checklist.hand_out(number, [f"a: {fault}"])
+        checklist.learn(number, record_of(facts_of(f"a: {fault}", **happened)))
 
-    table = everyday_table(records, ["a: kill", "a: process", "a: messages", "a: burst"])
+    assert checklist.table() == {"a": {fault: state}}
 
-    words = "burst; in part: messages; not yet: kill; does not apply: process"
-    assert table["a"]["process"] == "nothing to strike"
-    assert everyday_phrase(table["a"]) == words
+
+def test_a_fault_that_has_missed_once_comes_again_and_one_in_a_run_without_verdict_too():
+    """The next seed may have other settings."""
+    checklist = checklist_of("a: kill", "a: long pause")
+    for number, (entry, faults) in enumerate([("a: kill", ()), ("a: long pause", ("pause",))]):
+        checklist.hand_out(number, [entry])
+        valid = "unknown" if faults else True
+        checklist.learn(number, record_of(facts_of(entry, faults=faults), valid=valid))
+
+    assert checklist.table() == {"a": {"kill": "not yet", "long pause": "not yet"}}
+    assert len(checklist.due(2, DRAW)) == 2
+    assert not checklist.is_repeating
 
 
 def test_the_time_of_a_wait_is_not_counted_for_the_load():
@@ -216,7 +429,7 @@ def test_each_node_leads_in_a_share_of_a_clusters_seeds():
     """That is a third of those with episodes."""
     search = planner(system="etcd", workload="set", nodes=3)
 
-    seeds = [search.next_attempt().scenario for _ in range(8)]
+    seeds = [search.next_attempt().scenario for _ in range(12)]
 
     assert [one.drawn.all_lead for one in seeds if one.kind == "episodes"][:3] == [
         False,
@@ -251,4 +464,62 @@ def test_a_clean_stop_is_a_fault_for_a_thin_pass_and_a_burst_is_none():
     stopped = judge_search([record_of({"faults": {"clean-stop": 1}})], demands, 60)
 
     assert (stopped.valid, stopped.thin["missing"]) == (True, ["kill"])
-    assert judge_search([record_of(facts_of("a: burst"))], demands, 60).valid == "unknown"
+    assert (
+        judge_search([record_of(facts_of("a: burst", faults=()))], demands, 60).valid == "unknown"
+    )
+
+
+def test_the_entries_of_a_failed_run_come_again_on_the_next_night():
+    """They wait behind the untried ones, or an open bug would stop the list."""
+    first = checklist_of("a: kill", "a: clean stop")
+    first.hand_out(0, ["a: kill"])
+    first.learn(0, record_of(facts_of("a: kill"), valid=False))
+
+    second = checklist_of("a: kill", "a: clean stop", earlier=first.for_next_search())
+
+    assert [*second.due(0, DRAW)] == ["a: clean stop", "a: kill"]
+
+
+def test_misses_on_two_nights_do_not_make_the_second_thin():
+    """More time is no remedy."""
+    progress = {}
+    for _ in range(MISSES_MAX):
+        checklist = checklist_of("a: kill", "a: clean stop", earlier=progress)
+        checklist.hand_out(0, ["a: kill"])
+        checklist.learn(0, record_of(facts_of("a: kill", faults=())))
+        progress = checklist.for_next_search()
+
+    assert [*checklist.own_entries()] == ["a: clean stop"]
+
+
+def test_a_search_that_goes_on_takes_its_seeds_in_their_order():
+    """With several jobs they end in another."""
+    search = planner(system="etcd", workload="set", nodes=3)
+    attempts = [search.next_attempt() for _ in range(6)]
+    records = [finish(search, one) for one in reversed(attempts)]
+
+    again = planner(records, system="etcd", workload="set", nodes=3)
+
+    assert again.checklist.table() == search.checklist.table()
+
+
+@pytest.mark.parametrize(
+    ("kind", "own", "other"),
+    [
+        ("=*.json", "17.json", "index.json"),
+        ("=snapshot-*", "snapshot-12", "snapshot-13.tmp"),
+        ("=state.json", "state.json", "state.json.tmp"),
+        ("=*.tmp", "0f8fad5b-d9cb-469f-a165-70867728950e.tmp", "a.tmp"),
+        ("=tmp?*", "tmpab_cdxyz", "log"),
+        ("=", "", "log"),
+    ],
+)
+def test_an_entry_strikes_no_file_of_another_kind(kind, own, other):
+    """That one would come first each time, and the entry would count as tried."""
+    gate, device = CrashGate(), Device()
+    gate.arm(DiskCrash("rename", kind))
+    device.faults.append(DeviceFault("eio", kind))
+
+    assert (device.fsync_fails(other), device.fsync_fails(own)) == (False, True)
+    assert gate.meet("rename", own, other) is None
+    assert gate.meet("rename", other, own)

@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import tomllib
 from math import inf
-from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -16,6 +15,7 @@ from cluster.systems.attributes import check_attributes
 from cluster.systems.etcd import Etcd
 from cluster.systems.redis import Redis
 from cluster.systems.services import further_nodes
+from cluster.systems.system import System
 from cluster.worlds.tape import Stream
 from commands.campaign.search.joint_workloads import WorkloadTurns, joined
 from commands.campaign.search.planner import SearchMode, fresh_attempt
@@ -42,7 +42,6 @@ CLUSTER_KINDS = {
     "more nodes",
     "much data",
     "quiet",
-    "messages",
 }
 
 
@@ -59,7 +58,7 @@ def seeds(system: str, count: int, *, left_s=inf, is_long=False, **chosen: Any) 
     [
         ("etcd", "local", CLUSTER_KINDS),
         ("etcd", "sim", CLUSTER_KINDS | {"timed"}),
-        ("redis", "local", CLUSTER_KINDS - {"one node", "more nodes"} | {"everyday faults"}),
+        ("redis", "local", CLUSTER_KINDS - {"one node", "more nodes"}),
     ],
 )
 def test_twenty_seeds_have_every_kind_of_run(system: str, world: str, kinds: set[str]) -> None:
@@ -307,21 +306,15 @@ def test_a_rate_that_the_user_chose_also_holds_in_waits() -> None:
     assert (drawn.drawn.waiting_rate, given.drawn.waiting_rate, given.rate) == (50, 0, 900)
 
 
-@pytest.mark.parametrize("world", ["local", "docker"])
-def test_after_its_list_an_application_gets_episodes_and_random_everyday_faults(world: str) -> None:
-    """These come in other combinations than on the list."""
-    system = Path(__file__).parents[2] / "support" / "messaging" / "with_worker.py"
+def test_only_a_cluster_without_a_leader_has_whole_runs_of_crashes_at_messages() -> None:
+    """Others have them on their list."""
 
-    drawn = seeds(str(system), 20, world=world)
+    class Leaderless(Etcd):
+        leader = System.leader
 
-    assert {one.kind for one in drawn[:3]} >= {"episodes", "everyday faults"}
-    assert len({one.drawn.entries for one in drawn}) > 5
+    size = {"workload": "set", "system": "etcd", "world": "local", "nodes": 3}
+    given = [Scenario(seed=number, **size) for number in range(25)]
 
+    kinds = [plan_seed(one, Leaderless(), frozenset(), Place(one.seed)).kind for one in given]
 
-def test_jobs_get_their_crashes_at_messages_under_a_light_load() -> None:
-    """A backlog would use up the budget."""
-    system = Path(__file__).parents[3] / "examples/applications/outbox/system.py"
-
-    drawn = seeds(str(system), 30, is_long=True, workload="jobs")
-
-    assert max(one.rate for one in drawn if one.kind in ("messages", "everyday faults")) <= 20
+    assert kinds.count("messages") == 6

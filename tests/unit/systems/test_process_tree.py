@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.worlds.linux.process_tree import ProcessFacts, choose_victim
+from cluster.worlds.linux.process_tree import ProcessFacts, renumbered, victims_among
 
 
 def chain(*commands: str) -> list[ProcessFacts]:
@@ -11,7 +11,7 @@ def chain(*commands: str) -> list[ProcessFacts]:
 
 
 def victims(processes: list[ProcessFacts]) -> set[int]:
-    return {one.pid for draw in range(9) if (one := choose_victim(processes, draw))}
+    return {one.pid for one in victims_among(processes)}
 
 
 @pytest.mark.parametrize(
@@ -43,3 +43,11 @@ def test_pipes_of_logs_and_health_checks_are_spared() -> None:
     ]
 
     assert victims(processes) == {3}
+
+
+def test_a_child_that_replaces_another_takes_its_number():
+    """Counted by age, the third child would be the second once that was killed, and get no turn."""
+    assert renumbered([], [11, 12, 13]) == [11, 12, 13]
+    assert renumbered([11, 12, 13], [11, 13]) == [11, 12, 13]
+    assert renumbered([11, 12, 13], [11, 13, 14, 15]) == [11, 14, 13, 15]
+    assert renumbered([11, 14, 13], [21, 22]) == [21, 22, 13]

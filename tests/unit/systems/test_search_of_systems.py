@@ -188,7 +188,7 @@ def test_a_search_that_lacks_a_kind_of_fault_is_thin(found: Any, capsys) -> None
 
     headline, lack, *_ = capsys.readouterr().out.splitlines()
     assert headline.startswith("VALID but thin  ")
-    assert re.fullmatch(r"  thin: +no power loss or pause yet \(--budget \d+m should do\)", lack)
+    assert re.fullmatch(r"  tested: +no power loss or pause yet \(--budget \d+m should do\)", lack)
     assert summary.never[: len(summary.never_yet)] == summary.never_yet
     assert "no node lost its power" in summary.never_yet
     assert not any("upgraded" in words for words in summary.never_yet)

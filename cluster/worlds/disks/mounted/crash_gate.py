@@ -13,6 +13,7 @@ from fnmatch import fnmatchcase
 
 from cluster.ledger import legible
 from cluster.power_loss import SECTOR_BYTES
+from cluster.worlds.disks.file_kinds import is_of_kind
 from cluster.worlds.disks.mounted.messages import Strike
 from cluster.worlds.disks.mounted.spans import Span
 from cluster.worlds.world import DiskCrash
@@ -61,7 +62,9 @@ class CrashGate:
         if crash.torn and span[0] // SECTOR_BYTES >= (span[1] - 1) // SECTOR_BYTES:
             return None
         # A pattern that was learned from the ledger has the name as the ledger shows it.
-        if not any(fnmatchcase(name, crash.path) for one in paths for name in (one, legible(one))):
+        names = [name for one in paths for name in (one, legible(one))]
+        matches = any(fnmatchcase(name, crash.path) for name in names)
+        if not (matches or is_of_kind(paths[-1], crash.path)):
             return None
         with self._changing:
             if crash is not self._crash:  # another thread has just disarmed it

@@ -16,10 +16,12 @@ from typing import Literal
 
 import msgspec
 
+from cluster.worlds.disks.file_kinds import is_of_kind
+
 
 class DeviceFault(msgspec.Struct, frozen=True):
     """One fault, for all paths that begin with `path` (relative to the mount point; ``""``: all)
-    or match it as a shell pattern.
+    or match it as a shell pattern or a kind of file.
     """
 
     kind: Literal["eio", "full", "short", "slow"]
@@ -80,7 +82,9 @@ class Device:
 
     def _faults_of(self, kind: str, path: str) -> list[DeviceFault]:
         return [
-            fault
-            for fault in self.faults
-            if fault.kind == kind and (path.startswith(fault.path) or fnmatchcase(path, fault.path))
+            fault for fault in self.faults if fault.kind == kind and _is_meant(path, fault.path)
         ]
+
+
+def _is_meant(path: str, files: str) -> bool:
+    return path.startswith(files) or fnmatchcase(path, files) or is_of_kind(path, files)

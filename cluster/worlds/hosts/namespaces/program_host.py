@@ -44,7 +44,7 @@ from cluster.worlds.hosts.namespaces.program_clock import ProgramClock
 from cluster.worlds.hosts.namespaces.unprivileged import exists_here
 from cluster.worlds.images.node_files import NodeFiles
 from cluster.worlds.linux.limits import limit_open_files
-from cluster.worlds.linux.process_tree import choose_victim, read_processes
+from cluster.worlds.linux.process_tree import ProcessFacts, read_processes, victims_among
 from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.network.faults import HostNetwork
 from cluster.worlds.network.silence import Silence, why_not_silent
@@ -300,13 +300,16 @@ class ProgramHost(ABC):
                 with named_wait(f"the killed program of {self.name} to end"):
                     await self._gone.wait()
 
-    def kill_process(self, draw: int) -> str:
+    def children(self) -> list[ProcessFacts]:
         """See `HostOnThisMachine`."""
-        if victim := choose_victim(read_processes(self._processes()), draw):
-            with suppress(ProcessLookupError):
-                os.kill(victim.pid, signal.SIGKILL)
-                return victim.name
-        return ""
+        return victims_among(read_processes(self._processes()))
+
+    def kill_process(self, pid: int) -> bool:
+        """See `HostOnThisMachine`."""
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+            return True
+        return False
 
     async def terminate(self) -> None:
         """Ask all processes of the program to end."""

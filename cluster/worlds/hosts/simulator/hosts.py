@@ -34,6 +34,7 @@ from cluster.worlds.hosts.simulator.image_roots import seen_inside
 from cluster.worlds.hosts.simulator.programs import Command
 from cluster.worlds.hosts.simulator.system_calls import NUMBERS
 from cluster.worlds.linux.abi import libc
+from cluster.worlds.linux.process_tree import ProcessFacts
 from cluster.worlds.system.programs import find_program, search_path
 from cluster.worlds.world import DiskCrash, Limits
 
@@ -122,10 +123,12 @@ class SimulatedHost(ProgramHost):
     def assertions_so_far(self) -> Iterable[Write]:
         return list(SUPERVISOR.assertions.newest(self.name))
 
-    def kill_process(self, draw: int) -> str:
-        if self._program is None:
-            return ""
-        return str(SUPERVISOR.kill_process(self.name, self._program.pid, draw))
+    def children(self) -> list[ProcessFacts]:
+        return list(SUPERVISOR.children(self.name, self._program.pid)) if self._program else []
+
+    def kill_process(self, pid: int) -> bool:
+        SUPERVISOR.kill_process(self.name, pid)
+        return True
 
     def silence_power_losses(self, network: Any) -> str:
         self._is_silenced = True

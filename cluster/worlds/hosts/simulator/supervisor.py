@@ -69,7 +69,7 @@ from cluster.worlds.images.cache import Image
 from cluster.worlds.images.resolver import Resolver, zone_of
 from cluster.worlds.linux.abi import CUT_SIGNAL, read_file
 from cluster.worlds.linux.left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
-from cluster.worlds.linux.process_tree import choose_victim, read_processes
+from cluster.worlds.linux.process_tree import ProcessFacts, read_processes, victims_among
 from cluster.worlds.log_tail import log_tail
 from cluster.worlds.masked_folder import RunSecrets
 
@@ -503,15 +503,14 @@ class Supervisor:
         self.network.switch_off(self._nodes[name])
         self.signal(name, pid, SIGKILL)
 
-    def kill_process(self, name: str, pid: int, draw: int) -> str:
-        """Kill one process of the program `pid`, and return its name; ``""``: it has none."""
-        processes = self._nodes[name].processes
-        own = [one.pid for one in processes.values() if one.program.pid == pid]
-        victim = choose_victim(read_processes(own), draw)
-        if victim is None:
-            return ""
-        self.tracer.kill(processes[victim.pid])
-        return victim.name
+    def children(self, name: str, pid: int) -> list[ProcessFacts]:
+        """Return the processes of the program `pid` that may be killed alone."""
+        own = [one.pid for one in self._nodes[name].processes.values() if one.program.pid == pid]
+        return victims_among(read_processes(own))
+
+    def kill_process(self, name: str, pid: int) -> None:
+        """Kill one of `children`."""
+        self.tracer.kill(self._nodes[name].processes[pid])
 
     def set_clock(self, name: str, method: str, *arguments: int) -> None:
         """Call a method of the node's `NodeClock`; its threads then compute their

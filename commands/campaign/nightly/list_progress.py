@@ -1,0 +1,50 @@
+"""Where the search of a night goes on with its list of faults."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from commands.campaign.search.checklist import Progress
+from harness.errors import UserMistake
+from harness.records.night_folder import NightFolder
+from harness.records.night_memory import memory_folder
+from harness.store import write_atomically
+
+
+def list_progress(
+    step: Path, entry: str, number: int
+) -> tuple[Progress, Callable[[Progress], None]]:
+    """Return how far earlier nights have come with the scenario `number` of an `entry`, which has
+    the folder `step` tonight, and a function that stores how far this night has. Raises
+    UserMistake.
+    """
+    night = NightFolder(step.parents[1])
+    name = sha256(f"{number} {entry}".encode()).hexdigest()[:16]  # an entry may have any name
+    kept = memory_folder(night.store, night.path.parent.name) / "lists" / f"{name}.json"
+    # A night that is continued after an interruption must plan its seeds as it did before.
+    begun = step / f"list-{number}.json"
+    progress = _read(begun if begun.exists() else kept)
+
+    def keep(reached: Progress) -> None:
+        if reached or kept.exists():
+            write_atomically(begun, msgspec.json.encode(progress))
+            kept.parent.mkdir(parents=True, exist_ok=True)
+            write_atomically(kept, msgspec.json.encode(reached))
+
+    return progress, keep
+
+
+def _read(file: Path) -> Progress:
+    try:
+        return msgspec.json.decode(file.read_bytes(), type=dict[str, dict[str, Any]])
+    except FileNotFoundError:
+        return {}
+    except msgspec.MsgspecError as error:
+        raise UserMistake(
+            f"{file} is damaged: {error}; remove it, and the list of faults begins anew"
+        ) from None

@@ -1,0 +1,44 @@
+"""Fit what a search has tested into the few lines of a pass."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from commands.cli.wrapping import wrapped
+from harness.run_result import Summary
+from reports.tested import gap_phrases
+from reports.wording import counted
+
+PASS_LINES: Final = 15
+_GAP_LINES_MIN, _GAP_LINES_MAX = 3, 6
+_LINES_OF_A_GAP: Final = 2
+_LABEL: Final = "  gaps:      "
+
+
+def gap_lines(summary: Summary, room: int | None) -> list[str]:
+    """Return the most important gaps in about `room` lines, and count the others; None: all."""
+    most = None if room is None else _LINES_OF_A_GAP
+    indent = " " * len(_LABEL)
+    gaps = [
+        wrapped(indent if number else _LABEL, words, most)
+        for number, words in enumerate(gap_phrases(summary))
+    ]
+    lines = [line for gap in gaps for line in gap]
+    if room is None or len(lines) <= (room := min(max(room, _GAP_LINES_MIN), _GAP_LINES_MAX)):
+        return lines
+    lines = []
+    while len(lines) + len(gaps[0]) < room:
+        lines += gaps.pop(0)
+    return [
+        *lines,
+        f"{indent}and {counted(len(gaps), 'more gap')} in the report, or with --verbose",
+    ]
+
+
+def with_fewer_ticks(lines: Sequence[str], room: int) -> list[str]:
+    """Return the lines of guarantees, with the last ticks counted in one if they lack `room`."""
+    holding = [line for line in lines if line.lstrip().startswith("✓")]
+    hidden = holding[max(1, len(holding) - (len(lines) - room + 1)) :]
+    if len(lines) <= room or len(hidden) < 2:
+        return [*lines]
+    more = f"  ✓ and {counted(len(hidden), 'more guarantee')} in the report"
+    return [*(line for line in lines if line not in hidden), more]

@@ -1,0 +1,74 @@
+"""The names of the entries on a search's list of faults, and of the places that they strike.
+
+Scenarios and results store these names, and a name is all that a run needs to carry its entry out.
+It reads ``SERVICE[ ROLE]: FAULT``, and the fault may name a place.
+"""
+
+import re
+from typing import Final, NamedTuple
+
+SERVING, STARTING, CATCHING_UP = "serving", "starting", "catching up"
+STARTING_CLEANLY: Final = "starting after a stop"
+RUNNING: Final = "running "
+"""The phases of a node. This one is followed by the name of a maintenance operation."""
+BUSY, IDLE = "busy", "idle"
+CHILDREN_MAX: Final = 8
+TOP_FOLDER: Final = "."
+"""In place of files: the folder that holds them all."""
+
+_AT_FILES: Final = re.compile(r"(.+?) at (\w+) of (.*) while (.+)", re.DOTALL)
+_OF_CHILD: Final = re.compile(r"(.+) of child (\d) while (\w+)")
+
+
+class FilePlace(NamedTuple):
+    """An `operation` on the `files` that match a shell pattern, in one `phase` of a node."""
+
+    operation: str
+    files: str
+    phase: str
+
+    def __str__(self) -> str:
+        return f"at {self.operation} of {self.files} while {self.phase}"
+
+
+class ChildPlace(NamedTuple):
+    """The child process with this `number`, while its node is `BUSY` or `IDLE`."""
+
+    number: int
+    moment: str
+
+    def __str__(self) -> str:
+        return f"of child {self.number} while {self.moment}"
+
+
+Place = FilePlace | ChildPlace
+
+
+def fault_and_place(words: str) -> tuple[str, Place | None]:
+    """Return the parts of what follows the colon in the name of an entry."""
+    if found := _AT_FILES.fullmatch(words):
+        return found[1], FilePlace(found[2], found[3], found[4])
+    if found := _OF_CHILD.fullmatch(words):
+        return found[1], ChildPlace(int(found[2]), found[3])
+    return words, None
+
+
+def place_from(words: str) -> Place | None:
+    """Return the place that is written as `words`."""
+    return fault_and_place(f"fault {words}")[1]
+
+
+def target_name(service: str, role: str = "") -> str:
+    """Return what comes before the colon."""
+    return f"{service} {role}".strip()
+
+
+def entry_name(target: str, fault: str, place: Place | None = None) -> str:
+    """Return the name of an entry."""
+    return f"{target}: {fault} {place}" if place else f"{target}: {fault}"
+
+
+def target_and_fault(entry: str) -> tuple[str, str]:
+    """Return what comes before and after the colon in the name of an entry."""
+    target, _, fault = entry.partition(": ")
+    return target, fault

@@ -1,0 +1,56 @@
+"""The steps of episodes that kill one child process of a node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import cast
+
+from cluster.worlds.run_settings import rules_of
+from cluster.worlds.world import Child, Programs
+from nemesis.episodes.course import Course
+from nemesis.episodes.faults import Faults
+from nemesis.episodes.waits import REACTION_NS, wait_until
+
+
+class ChildSteps:
+    """Has a method for each of these verbs."""
+
+    def __init__(self, faults: Faults, course: Course) -> None:
+        self._world, self._faults, self._course = faults.world, faults, course
+
+    async def kill_process(self, nodes: list[str], seed: str) -> None:
+        """Kill the child that `seed` picks."""
+        if not await self._kill(nodes, lambda children: [children[int(seed) % len(children)]]):
+            self._course.saw("no node has a second process")
+
+    async def kill_child(self, nodes: list[str], number: str) -> None:
+        """Kill the child with this number."""
+
+        def numbered(children: Sequence[Child]) -> list[Child]:
+            return [child for child in children if child.number == int(number)]
+
+        if not await self._kill(nodes, numbered):
+            self._course.saw(f"no node has a child {number}")
+
+    async def _kill(self, nodes: list[str], choose: Callable[[list[Child]], list[Child]]) -> bool:
+        """Kill a child at the first node that has one to choose. It may live for one job only."""
+        world = cast("Programs", self._world)
+
+        def has_killed() -> bool:
+            for node in nodes:
+                children = world.children(node)
+                for child in choose(children) if children else ():
+                    if world.kill_child(node, child):
+                        self._faults.note([node])
+                        self._course.saw(f"{self._name(child)} of {node} was killed")
+                        return True
+            return False
+
+        if has_struck := await wait_until(self._world, has_killed, REACTION_NS):
+            await self._world.sleep(REACTION_NS)
+        return has_struck
+
+    def _name(self, child: Child) -> str:
+        if rules_of(self._world).lists_places:
+            return f"child {child.number} ({child.command})"
+        return f"the process {child.name}"

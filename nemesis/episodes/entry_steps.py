@@ -1,0 +1,231 @@
+"""The episode of each entry on the list of faults (`nemesis.episodes.everyday`). Pure.
+
+It ends when the system has done its earlier work, so that the next entry cannot cure what this one
+has left stuck.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from functools import partial
+from typing import Any, Final
+
+from cluster.worlds.disks.file_kinds import ONLY
+from harness.checkers.run.episode_facts import ENTRY
+from harness.generator import Context, Generatorish, RandomSource, nemesis, once
+from harness.list_entries import (
+    BUSY,
+    CATCHING_UP,
+    RUNNING,
+    STARTING_CLEANLY,
+    TOP_FOLDER,
+    ChildPlace,
+    FilePlace,
+)
+from nemesis.episodes import everyday
+from nemesis.episodes.everyday import Entry
+from nemesis.episodes.program_schedule import MAINTENANCE_MAX, ProgramAuthor, with_writes_max
+from nemesis.episodes.schedule import Steps
+from nemesis.episodes.steps import EIO, EIO_ONCE, EPISODE, FULL
+from nemesis.targets import shuffled
+
+MESSAGE_CRASHES: Final = 6
+"""An entry crashes a service at so many kinds of message. The others get a later turn."""
+BURST_S: Final = 1.5
+"""A service is made busy with the operations of so many seconds at once."""
+IDLE_MS: Final = 500
+"""After so long without a write, a service has nothing left to do."""
+POWER_OFF_MS: Final = 500
+PLACE_MS: Final = 5000
+"""How long an entry waits for a node to come to its place."""
+READY_MS, CATCH_UP_MS = 300, 2000
+"""The same once a server is ready after its start, and after a partition. Later it only serves."""
+BACKLOG: Final = 10
+"""So many operations at once leave work that only this node's files know of."""
+
+
+class _EntryAuthor(ProgramAuthor):
+    """Writes the episode of one entry. Its fault hits the target's role, or else `node`.
+
+    An entry that `is_repeat` has been tried before, so it varies what it otherwise does one way.
+    """
+
+    def __init__(
+        self, entry: Entry, node: str, rate_hz: float, random: RandomSource, *, is_repeat: bool
+    ) -> None:
+        super().__init__(entry.target.scope, random)
+        self._entry, self._is_repeat = entry, is_repeat
+        self._victim = "all" if entry.target.is_dependency else entry.target.role or node
+        self._operations = max(2, round(BURST_S * rate_hz))
+        is_replicated = bool(entry.target.role) or not self.scope.among_services
+        self._has_majorities = (
+            is_replicated and self.scope.fails_over and self.scope.starts_in_parts
+        )
+
+    def steps(self) -> Steps:
+        fault, place = self._entry.fault, self._entry.place
+        if isinstance(place, FilePlace):
+            return self._error_at(place) if fault.verb == "fail-disk" else self._crash_at(place)
+        if fault == everyday.BURST:
+            return [f"burst {2 * self._operations}", "await-work"]
+        if fault == everyday.MAINTENANCE:
+            return [*self._maintenance("all", self.scope.maintenance), "await-work"]
+        if fault == everyday.MISSED_WRITES:
+            return [*self._missed_writes(), "await-work"]
+        if fault == everyday.WRONG_CLOCK:
+            return [*self.wrong_clocks(), "await-work"]
+        if fault == everyday.IDLE_RESTARTS:
+            return self._idle_restarts()
+        return self._at_messages() if fault.verb == everyday.AT_MESSAGE else self._busy_and_idle()
+
+    def _maintenance(self, role: str, names: Sequence[str]) -> Steps:
+        return [step for one in names for step in (f"maintain {role} {one}", "await-maintenance")]
+
+    def _at_messages(self) -> Steps:
+        if self._is_repeat:
+            return [*self.between_messages(), "await-work"]
+        verb = self._entry.fault.verb
+        crashes = [f"{verb} all kill {self.seed()}" for _ in range(MESSAGE_CRASHES)]
+        restart = ["restore all", "await-writes 1"]
+        return [*(step for crash in crashes for step in (crash, *restart)), "await-work"]
+
+    def _busy_and_idle(self) -> Steps:
+        entry, verb = self._entry, self._entry.fault.verb
+        fault = [f"{verb} {self._victim}"]
+        if isinstance(entry.place, ChildPlace):
+            fault = [f"{verb} {self._victim} {entry.place.number}"]
+        elif verb == "kill-process":
+            fault = [f"{verb} {entry.target.role or 'all'} {self.seed()}"]
+        is_power_loss = entry.fault == everyday.POWER_LOSS
+        if outage_ms := POWER_OFF_MS if is_power_loss else round(1000 * entry.outage_s):
+            fault.append(f"sleep {outage_ms}")
+        # A server is busy during the burst, and work in the background only a moment later.
+        is_in_burst = entry.target.has_clients and self.pick(True, False)
+        busy = [f"burst {self._operations}", *([] if is_in_burst else ["await-busy"])]
+        idle = ["hold-writes", f"sleep {IDLE_MS}"]
+        if isinstance(entry.place, ChildPlace):
+            moments = [busy] * entry.fault.turns if entry.place.moment == BUSY else [idle]
+        else:
+            # Own services lose the work that they hold. Users of a dependency get stuck while they
+            # wait, and its lost replies strike them at work anyway.
+            usual, other = (idle, busy) if entry.target.is_dependency else (busy, idle)
+            moments = [usual] * entry.fault.turns + self.pick([], [], [other])
+        return [step for moment in moments for step in (*moment, *fault, "await-work")]
+
+    def _idle_restarts(self) -> Steps:
+        """The second start has only what the first one has left. A clean stop could store what a
+        recovery has lost, so each way to end has its own pair.
+        """
+        steps = []
+        for how in [verb for verb in ("kill", "stop") if verb in self.scope.verbs]:
+            idle = [f"sleep {IDLE_MS}", f"{how} all", "restore all", "await-ready all"]
+            steps += ["await-writes 5", "hold-writes", *idle, *idle, "await-work"]
+        return steps
+
+    def _missed_writes(self) -> Steps:
+        """The node misses so much that it may need a snapshot."""
+        steps = [f"{self.verb('cut') or 'pause'} {self._victim}", *self.failover()]
+        names = self.scope.maintenance[:MAINTENANCE_MAX]
+        return [*steps, "await-writes 1000", *self._maintenance("others", names)]
+
+    def _absence(self, place: FilePlace, how: str) -> Steps:
+        """Take the node out, so that it comes to `place` on its way back. It is ``touched``
+        afterwards. While it starts no client writes, as when that place was seen.
+        """
+        if place.phase == CATCHING_UP:
+            return self._missed_writes()
+        how = "stop" if place.phase == STARTING_CLEANLY else how
+        held = [] if self._entry.target.is_worker else ["hold-writes"]
+        return [f"burst {BACKLOG}", f"{how} {self._victim}", *held]
+
+    def _wait_ms(self, place: FilePlace) -> int:
+        if place.phase == CATCHING_UP:
+            return CATCH_UP_MS
+        if place.phase.startswith(RUNNING):  # the operation is over by then
+            return 0
+        is_server_start = self._entry.needs_absence and not self._entry.target.is_worker
+        return READY_MS if is_server_start else PLACE_MS
+
+    def _under_load(self, place: FilePlace, fault: str) -> Steps:
+        """Bring the node to a place at which it serves, with `fault` in force. A bare majority or a
+        backlog leaves it with data that nobody else can restore.
+        """
+        steps = [*(self.minority_out() if self._has_majorities else []), f"burst {BACKLOG}", fault]
+        if place.phase.startswith(RUNNING):
+            return [*steps, *self._maintenance(self._victim, [place.phase.removeprefix(RUNNING)])]
+        return [*steps, f"burst {2 * self._operations}"]
+
+    def _crash_at(self, place: FilePlace) -> Steps:
+        how = self._entry.fault.verb
+        # For a kill, the state after one operation is that before the next; but no file shows a
+        # sync, and the moment before it is the last one at which it may have been promised.
+        when, number = "before" if (how, place.operation) == ("kill", "fsync") else "after", 1
+        if self._is_repeat:
+            when, number = self.pick("before", "after"), self.pick(1, 1, 2, 3)
+        step = f"{how} {when} {place.operation} {_pattern(place)} {number}"
+        wait = f"await-crash {self._wait_ms(place)}"
+        if self._entry.needs_absence:
+            steps = self._absence(place, how)
+            steps += [f"arm-disk touched {step}", "restore touched", "await-ready touched", wait]
+            return [*steps, *self._shown(), "await-work"]
+        steps = [*self._under_load(place, f"arm-disk {self._victim} {step}"), wait]
+        return [*steps, *(self.with_those_out() if self._has_majorities else []), "await-work"]
+
+    def _error_at(self, place: FilePlace) -> Steps:
+        """A program may ignore an error, or try again; and a full disk may have room again before
+        the crash that shows what was lost.
+        """
+        files, wait = _pattern(place), f"await-error {self._wait_ms(place)}"
+        is_full = self._entry.fault == everyday.FULL_DISK
+        crash = f"{'kill' if is_full else 'power'} latest"
+        error = FULL if is_full else self.pick(EIO_ONCE, *[EIO] * self._is_repeat)
+        if self._entry.needs_absence:
+            steps = [*self._absence(place, "kill"), f"fail-disk touched {error} {files}"]
+            steps += [
+                "rejoin touched",
+                "await-ready touched",
+                wait,
+                "release",
+                f"burst {BACKLOG}",
+                crash,
+            ]
+            return [*steps, *self._shown(), "await-work"]
+        ways: list[Steps] = [[], ["heal-disk latest"]] if is_full else [[]]
+        steps = []
+        for healing in [self.pick(*ways)] if self._has_majorities else ways:
+            steps += self._under_load(place, f"fail-disk {self._victim} {error} {files}")
+            steps += [wait, *healing, f"burst {BACKLOG}", crash]
+            steps += [*(self.with_those_out() if self._has_majorities else []), "await-work"]
+        return steps
+
+    def _shown(self) -> Steps:
+        return self.shown() if self._has_majorities else []
+
+
+def _pattern(place: FilePlace) -> str:
+    return shlex.quote(ONLY + ("" if place.files == TOP_FOLDER else place.files))
+
+
+def draw_entry(
+    entry: Entry, node: str, rate_hz: float, random: RandomSource, *, is_repeat: bool = False
+) -> Steps:
+    """Return the steps of `entry`. A fault of an own service hits `node`, and its peers go on."""
+    steps = _EntryAuthor(entry, node, rate_hz, random, is_repeat=is_repeat).steps()
+    return [with_writes_max(step, entry.target.scope.writes_max) for step in steps]
+
+
+def everyday_episodes(entries: Sequence[Entry], rate_hz: float, *, is_repeat: bool) -> Generatorish:
+    """Return one episode for each of `entries`, under a load of `rate_hz`."""
+
+    def draw(entry: Entry, context: Context) -> dict[str, Any]:
+        order = shuffled(context, entry.target.scope.nodes)
+        value = {
+            ENTRY: entry.name,
+            "steps": draw_entry(entry, order[0], rate_hz, context.random, is_repeat=is_repeat),
+            "order": order,
+            "end_ns": entry.target.scope.end_ns,
+        }
+        return {"f": EPISODE, "value": value}
+
+    return nemesis([once(partial(draw, entry)) for entry in entries])

@@ -1,0 +1,37 @@
+"""Tell which kinds of file differ only in random letters. Pure."""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Mapping
+from itertools import takewhile
+from typing import Final
+
+from cluster.worlds.disks.file_kinds import LETTERS
+from harness.list_entries import FilePlace
+
+_LONG_WORD: Final = re.compile(r"[\w*]{5,}")
+
+
+def with_random_names_joined(counts: Mapping[FilePlace, int], least: int) -> Counter[FilePlace]:
+    """Return `counts`, with one kind for the files that have random letters in their names.
+
+    Such a file shows by its use: it is created only once, and at `least` so many like it differ in
+    one word alone.
+    """
+    created: Counter[str] = Counter()
+    for place, count in counts.items():
+        created[place.files] += count if place.operation == "create" else 0
+    alike: defaultdict[tuple[str, str], dict[str, str]] = defaultdict(dict)
+    for files in (files for files, count in created.items() if count == 1):
+        for word in _LONG_WORD.finditer(files):
+            alike[files[: word.start()], files[word.end() :]][files] = word[0]
+    kinds: dict[str, str] = {}
+    for (before, after), words in alike.items():
+        if len(words) >= least:
+            columns = takewhile(lambda one: len({*one}) == 1, zip(*words.values(), strict=False))
+            shared = "".join(column[0] for column in columns).rstrip("*")
+            kinds |= dict.fromkeys(words, f"{before}{shared}{LETTERS}{after}")
+    joined: Counter[FilePlace] = Counter()
+    for place, count in counts.items():
+        joined[place._replace(files=kinds.get(place.files, place.files))] += count
+    return joined

@@ -1,0 +1,95 @@
+"""What the search of a system has tested, and what it has not: one table, and its short form."""
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from harness.checkers.run.crash_facts import in_vain
+from harness.list_entries import fault_and_place
+from harness.run_result import RunResult, Summary
+from reports.accounts import lack_phrase
+from reports.services import service_name
+from reports.wording import counted
+
+_HEADINGS: Final = {
+    "tried": "tried",
+    "tried earlier": "tried on an earlier night",
+    "in part": "in part",
+    "not yet": "not yet",
+    "never completed": "never completed",
+    "no effect": "no effect",
+    "nothing to strike": "does not apply",
+}
+"""The states of entries as results store them, the best first -> the words that are shown."""
+
+
+class Row(NamedTuple):
+    """The faults of one `target` at one `place`, by the heading of their state."""
+
+    target: str
+    place: str
+    faults: Mapping[str, list[str]]
+
+
+class Table(NamedTuple):
+    """The `rows` of the list under their `headings`, and sentences for the `gaps` beyond it."""
+
+    headings: list[str]
+    rows: list[Row]
+    gaps: list[str]
+
+
+def table_of(search: Summary, results: RunResult) -> Table:
+    """Return the table of a `search`. The `results` of any of its runs name the system."""
+    rows: list[Row] = []
+    for target, states in search.everyday.items():
+        places: dict[str, defaultdict[str, list[str]]] = {"": defaultdict(list)}
+        for words, state in states.items():
+            fault, place = fault_and_place(words)
+            where = str(place).partition(" ")[2] if place else ""
+            places.setdefault(where, defaultdict(list))[_HEADINGS[state]].append(fault)
+        service, space, role = target.partition(" ")
+        name = service_name(results, service) + space + role
+        rows += [Row(name, where, faults) for where, faults in places.items() if faults]
+    headings = [one for one in _HEADINGS.values() if any(one in row.faults for row in rows)]
+    # Earlier releases did not tell the gaps from what the list shows; a single run has neither.
+    gaps = search.gaps if "gaps" in search else search.never or in_vain(search.facts)
+    return Table(headings, rows, gaps)
+
+
+def progress_phrase(search: Summary) -> str:
+    """Return how much of the list is done, and the budget for the rest; ``""`` without a list."""
+    states = Counter(state for faults in search.everyday.values() for state in faults.values())
+    total, earlier = states.total() - states["nothing to strike"], states["tried earlier"]
+    if not total:
+        return lack_phrase(search.thin)
+    words = f"{states['tried'] + earlier:,} of {counted(total, 'fault')} on the list"
+    words += f", {earlier:,} of them on earlier nights" if earlier else ""
+    if search.thin.get("untried"):
+        return f"{words} (--budget {search.thin['budget']} should do)"
+    return "; ".join(filter(None, [words, lack_phrase(search.thin)]))
+
+
+def gap_phrases(search: Summary) -> list[str]:
+    """Return the gaps of a search or run, the most important first."""
+    table = table_of(search, search)
+    untried = _phrase_of(table, "not yet", "in part")
+    missed = _phrase_of(table, "no effect")
+    return [*filter(None, [_phrase_of(table, "never completed"), untried, missed]), *table.gaps]
+
+
+def _phrase_of(table: Table, *headings: str) -> str:
+    """Return ``not yet: worker (kill, 3 at files or children), db (restart)``."""
+    plain: defaultdict[str, list[str]] = defaultdict(list)
+    at_places: defaultdict[str, list[str]] = defaultdict(list)
+    for row in table.rows:
+        for fault in (fault for one in headings for fault in row.faults.get(one, ())):
+            plain[row.target] += [] if row.place else [fault]
+            at_places[row.target] += [f"{fault}: {row.place}"] if row.place else []
+    parts = []
+    for target, faults in plain.items():
+        places = at_places[target]
+        if len(places) > 1:
+            places = [f"{len(places):,} at files or children"]
+        parts.append(f"{target} ({', '.join([*faults, *places])})")
+    return f"{headings[0]}: {', '.join(parts)}" if parts else ""
