@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from harness.checkers.run.crash_facts import in_vain
-from harness.list_entries import fault_and_place
+from harness.list_entries import FilePlace, fault_and_place
 from harness.run_result import RunResult, Summary
 from reports.accounts import lack_phrase
 from reports.services import service_name
@@ -43,18 +43,26 @@ def table_of(search: Summary, results: RunResult) -> Table:
     """Return the table of a `search`. The `results` of any of its runs name the system."""
     rows: list[Row] = []
     for target, states in search.everyday.items():
-        places: dict[str, defaultdict[str, list[str]]] = {"": defaultdict(list)}
-        for words, state in states.items():
+        places: dict[str, defaultdict[str, list[str]]] = {}
+        for words, state in sorted(states.items(), key=lambda pair: _by_place(pair[0])):
             fault, place = fault_and_place(words)
             where = str(place).partition(" ")[2] if place else ""
             places.setdefault(where, defaultdict(list))[_HEADINGS[state]].append(fault)
         service, space, role = target.partition(" ")
         name = service_name(results, service) + space + role
-        rows += [Row(name, where, faults) for where, faults in places.items() if faults]
+        rows += [Row(name, where, faults) for where, faults in places.items()]
     headings = [one for one in _HEADINGS.values() if any(one in row.faults for row in rows)]
     # Earlier releases did not tell the gaps from what the list shows; a single run has neither.
     gaps = search.gaps if "gaps" in search else search.never or in_vain(search.facts)
     return Table(headings, rows, gaps)
+
+
+def _by_place(words: str) -> list[str]:
+    """Sort faults without a place first, then those at children, then by phase and file."""
+    place = fault_and_place(words)[1]
+    if isinstance(place, FilePlace):
+        return [place.phase, place.files, place.operation]
+    return ["", str(place)] if place else []
 
 
 def progress_phrase(search: Summary) -> str:

@@ -197,12 +197,14 @@ def _rare_first(counts: Counter[FilePlace]) -> list[FilePlace]:
 
 
 def _one_for_each_file(places: Sequence[FilePlace], operation: str) -> list[FilePlace]:
-    """Return for each kind of file the place of `operation` that is the easiest to come to."""
+    """Return for each kind of file the place of `operation` that is the easiest to come to. The
+    busiest file comes first: its error strikes at once, and no random crash stands in for it.
+    """
     found: dict[str, FilePlace] = {}
-    for place in places:
+    for place in reversed(places):
         if place.operation == operation:
             found[place.files] = min(found.get(place.files, place), place, key=_effort)
-    return [*found.values()]
+    return sorted(found.values(), key=lambda place: place.phase != SERVING)
 
 
 def _effort(place: FilePlace) -> tuple[bool, bool]:

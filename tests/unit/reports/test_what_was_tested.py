@@ -46,7 +46,7 @@ def test_the_table_has_a_row_for_each_place():
     table = table_of(search, search)
 
     assert {row.target for row in table.rows} == {"shop leader"}
-    assert {row.place: row.faults for row in table.rows[1:]} == {
+    assert {row.place: row.faults for row in table.rows if row.place} == {
         "rename of state while starting": {"tried": ["kill"], "not yet": ["power loss"]},
         "child 2 while idle": {"in part": ["kill"]},
         "write of log while serving": {"no effect": ["full disk"]},
