@@ -224,12 +224,16 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
         target, fault = entry.target, entry.fault
         if entry.place:
             turns[target.name, fault, entry.needs_absence] += 1
-            return entry.cost_s * (2 * turns[target.name, fault, entry.needs_absence] - 1)
+            turn = turns[target.name, fault, entry.needs_absence]
+            # A cluster has time for few entries, so the first ones should not be near twins.
+            is_twin = target.role == "leader" or (bool(target.role) and fault.verb == "kill")
+            return entry.cost_s * (2 * turn - 1) * (2 if is_twin else 1)
         if fault in (BURST, MAINTENANCE, MISSED_WRITES):  # they show the places
             return 1
-        has_starts = target.name in with_files and target.role != "leader"
-        if fault in (KILL, IDLE_RESTARTS) and has_starts:  # and these the places of a start
-            return entry.cost_s / 2
+        if fault == KILL and target.role == "follower":
+            return 1
+        if fault in (KILL, IDLE_RESTARTS) and target.name in with_files and not target.role:
+            return entry.cost_s / 2  # and these the places of a start
         if fault == LONG_OUTAGE:  # it is late enough by its cost
             return entry.cost_s
         # A client learns that its request may be half done, but what a worker leaves half done was

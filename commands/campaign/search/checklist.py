@@ -79,7 +79,7 @@ class Checklist:
         self._numbers: list[int] = []
         self._failed: list[str] = []
         """The entries of the runs that were invalid."""
-        self._next_number = every - 1
+        self._next_number = min(1, every - 1)  # its places are known only once it has ended
         self._has_entries = bool(list_with({}))
         self.is_repeating = False
         """Whether the entries that were last `due` have all had their turn."""
