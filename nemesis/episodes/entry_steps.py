@@ -36,6 +36,8 @@ BURST_S: Final = 1.5
 """A service is made busy with the operations of so many seconds at once."""
 IDLE_MS: Final = 500
 """After so long without a write, a service has nothing left to do."""
+WORKER_START_MS: Final = 3000
+"""A worker has no port that would show the end of its start."""
 POWER_OFF_MS: Final = 500
 PLACE_MS: Final = 5000
 """How long an entry waits for a node to come to its place."""
@@ -117,10 +119,12 @@ class _EntryAuthor(ProgramAuthor):
         """The second start has only what the first one has left. A clean stop could store what a
         recovery has lost, so each way to end has its own pair.
         """
+        between_ms = WORKER_START_MS if self._entry.target.is_worker else IDLE_MS
         steps = []
         for how in [verb for verb in ("kill", "stop") if verb in self.scope.verbs]:
-            idle = [f"sleep {IDLE_MS}", f"{how} all", "restore all", "await-ready all"]
-            steps += ["await-writes 5", "hold-writes", *idle, *idle, "await-work"]
+            restart = [f"{how} all", "restore all", "await-ready all"]
+            steps += ["await-writes 5", "hold-writes", f"sleep {IDLE_MS}", *restart]
+            steps += [f"sleep {between_ms}", *restart, "await-work"]
         return steps
 
     def _missed_writes(self) -> Steps:
@@ -182,14 +186,8 @@ class _EntryAuthor(ProgramAuthor):
         error = FULL if is_full else self.pick(EIO_ONCE, *[EIO] * self._is_repeat)
         if self._entry.needs_absence:
             steps = [*self._absence(place, "kill"), f"fail-disk touched {error} {files}"]
-            steps += [
-                "rejoin touched",
-                "await-ready touched",
-                wait,
-                "release",
-                f"burst {BACKLOG}",
-                crash,
-            ]
+            steps += ["rejoin touched", "await-ready touched", wait]
+            steps += ["release", f"burst {BACKLOG}", crash]
             return [*steps, *self._shown(), "await-work"]
         ways: list[Steps] = [[], ["heal-disk latest"]] if is_full else [[]]
         steps = []
