@@ -57,7 +57,8 @@ class _Turn(msgspec.Struct):
 
 
 class Checklist:
-    """Hands out the entries that `list_with` gives for the places seen, to one of `every` seeds.
+    """Hands out the entries that `list_with` gives for the places seen, to one of `every` seeds
+    from the `first` on.
 
     If it `is_repeatable`, what a seed gets does not depend on how many others run beside it. It
     goes on from the progress of `earlier` searches.
@@ -67,6 +68,7 @@ class Checklist:
         self,
         list_with: Callable[[Seen], Costs],
         *,
+        first: int,
         every: int,
         is_repeatable: bool,
         earlier: Progress | None = None,
@@ -79,7 +81,7 @@ class Checklist:
         self._numbers: list[int] = []
         self._failed: list[str] = []
         """The entries of the runs that were invalid."""
-        self._next_number = min(1, every - 1)  # its places are known only once it has ended
+        self._next_number = first
         self._has_entries = bool(list_with({}))
         self.is_repeating = False
         """Whether the entries that were last `due` have all had their turn."""

@@ -51,7 +51,7 @@ class SearchState(msgspec.Struct, metaclass=OldFields, frozen=True):
     records: Sequence[RunRecord]
     spent_s: float
     remember: Callable[[RunRecord, float], None]
-    listed: Progress = {}
+    listed: Progress | None = None
     keep_list: Callable[[Progress], None] = ignore
     briefs = property(lambda self: self.records)  # its old name
 

@@ -93,7 +93,8 @@ def _with_drawn(attempt: Attempt, **changes: Any) -> Attempt:
 class Planner:
     """Plans up to `seeds` attempts, after the `earlier` seeds of a search that was interrupted.
 
-    Its list of faults goes on from what other searches have `listed`.
+    Its list of faults goes on from what other searches have `listed`. It then begins at once: even
+    a little of it adds up from night to night.
     """
 
     def __init__(
@@ -127,9 +128,11 @@ class Planner:
             for record in earlier
             if record.valid is True
         }
+        first, every = self.searching.listed_seeds(scenario)
         self.checklist = Checklist(
             partial(self.searching.everyday_faults, scenario) if mode.profiles else lambda _: {},
-            every=self.searching.seeds_per_listed(scenario),
+            first=first if listed is None else min(1, first),
+            every=every,
             is_repeatable=scenario.simulated,
             earlier=listed,
         )

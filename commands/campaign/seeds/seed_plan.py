@@ -136,11 +136,15 @@ def listed_faults(given: Scenario, system: System, seen: Seen) -> dict[str, floa
     return {entry.name: entry.cost_s for entry in everyday_list(resolve(plan, system), seen)}
 
 
-def seeds_per_listed(given: Scenario, system: System) -> int:
-    """Return of how many seeds one works at the list of faults."""
+def listed_seeds(given: Scenario, system: System) -> tuple[int, int]:
+    """Return the number of the first seed that works at the list of faults, and the step to the
+    next. The first episodes of a cluster find more in a minute than its list does.
+    """
     if is_application(system):
-        return 1
-    return kinds.SINGLE_LISTS_EVERY if _is_single(given, system) else kinds.CLUSTER_LISTS_EVERY
+        return 0, 1
+    if _is_single(given, system):
+        return 1, kinds.SINGLE_LISTS_EVERY
+    return FIXED_TURNS, kinds.CLUSTER_LISTS_EVERY
 
 
 def _draws_its_kind(given: Scenario, system: System) -> bool:

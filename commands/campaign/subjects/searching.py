@@ -42,9 +42,9 @@ class Searching(Protocol):
         """
         return {}
 
-    def seeds_per_listed(self, scenario: Scenario) -> int:
-        """Return of how many seeds one works at that list."""
-        return 1
+    def listed_seeds(self, scenario: Scenario) -> tuple[int, int]:
+        """Return the number of the first seed that works at that list, and the step to the next."""
+        return 0, 1
 
     def went_through(
         self,

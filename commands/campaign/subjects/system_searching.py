@@ -10,7 +10,7 @@ from typing import Any
 from cluster.systems.system import System
 from commands.campaign.project.systems import SystemLoader, with_options
 from commands.campaign.run.outcome import Finished
-from commands.campaign.seeds.seed_plan import Place, listed_faults, plan_seed, seeds_per_listed
+from commands.campaign.seeds.seed_plan import Place, listed_faults, listed_seeds, plan_seed
 from commands.campaign.subjects.searching import Searching
 from commands.campaign.systems.faults import faults_left_out
 from commands.campaign.systems.options import system_with_options
@@ -58,8 +58,8 @@ class SystemSearching(Searching):
     def everyday_faults(self, scenario: Scenario, seen: Seen) -> Mapping[str, float]:
         return listed_faults(scenario, self.system(scenario), seen)
 
-    def seeds_per_listed(self, scenario: Scenario) -> int:
-        return seeds_per_listed(scenario, self.system(scenario))
+    def listed_seeds(self, scenario: Scenario) -> tuple[int, int]:
+        return listed_seeds(scenario, self.system(scenario))
 
     def went_through(
         self,

@@ -46,7 +46,9 @@ def planner(earlier=(), listed=None, **fields):
 
 
 def checklist_of(*entries, **more):
-    return Checklist(lambda _: dict.fromkeys(entries, 1), every=1, is_repeatable=False, **more)
+    return Checklist(
+        lambda _: dict.fromkeys(entries, 1), first=0, every=1, is_repeatable=False, **more
+    )
 
 
 def facts_of(*entries, faults=(*ALL_FAULTS, "kill", "power"), **completion):
@@ -229,6 +231,14 @@ def test_most_seeds_of_a_cluster_are_left_to_random_episodes(system, nodes, ever
     kinds = [search.next_attempt().scenario.kind for _ in range(12)]
 
     assert kinds.count(EVERYDAY) == 12 / every
+
+
+@pytest.mark.parametrize(("progress", "first"), [(None, 5), ({}, 1)])
+def test_the_list_of_a_cluster_begins_at_once_only_in_a_night(progress, first):
+    """A short search finds more with episodes, and short nights must still get through the list."""
+    search = planner(listed=progress, system="etcd", workload="set", nodes=3)
+
+    assert [search.next_attempt().scenario.kind for _ in range(6)].index(EVERYDAY) == first
 
 
 def test_after_its_list_an_application_gets_episodes_and_random_entries():
@@ -495,7 +505,7 @@ def test_misses_on_two_nights_do_not_make_the_second_thin():
 def test_a_search_that_goes_on_takes_its_seeds_in_their_order():
     """With several jobs they end in another."""
     search = planner(system="etcd", workload="set", nodes=3)
-    attempts = [search.next_attempt() for _ in range(6)]
+    attempts = [search.next_attempt() for _ in range(9)]
     records = [finish(search, one) for one in reversed(attempts)]
 
     again = planner(records, system="etcd", workload="set", nodes=3)
