@@ -145,6 +145,7 @@ class DiskCrash(msgspec.Struct, frozen=True):
     ``*`` matches ``/`` too; of a rename either name may match.
 
     If it is `torn`, only writes to several sectors count, and the power loss cuts them short.
+    If it `counts_opens`, an open that empties a file is a truncate, as it is in the ledger.
     """
 
     operation: DiskOperation
@@ -153,6 +154,7 @@ class DiskCrash(msgspec.Struct, frozen=True):
     after: bool = False
     power: bool = False
     torn: bool = False
+    counts_opens: bool = False
 
 
 class Child(msgspec.Struct, frozen=True):

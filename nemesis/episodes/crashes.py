@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final, cast
 
+from cluster.worlds.run_settings import rules_of
 from cluster.worlds.world import DiskCrash, DiskCrashes, Programs
 from harness.generator import SECOND_NS
 from nemesis.episodes.crash_points import LOAD, REJOIN, START, LearnedSteps
@@ -55,7 +56,8 @@ class Crashes:
         await self._arm(nodes, how)
         operation, pattern, number = step
         is_done, is_torn = when != "before", when == "during"
-        crash = DiskCrash(operation, pattern, int(number), is_done, how == "power", is_torn)
+        is_power, counts_opens = how == "power", rules_of(self._faults.world).lists_places
+        crash = DiskCrash(operation, pattern, int(number), is_done, is_power, is_torn, counts_opens)
         for node in nodes:
             await cast("DiskCrashes", self._world).arm_disk(node, crash)
 

@@ -96,3 +96,14 @@ def test_each_child_gets_its_turn_although_the_killed_ones_are_replaced(tmp_path
     killed = re.findall(r"child (\d) \((\w+) .*?\) of n1 was killed", history)
     assert killed == [("2", "mailer"), ("3", "indexer"), ("4", "cleaner")]
     assert "of child 4 while busy" in result.data["facts"]["places_seen"]["system"]
+
+
+@pytest.mark.parametrize("world", ["sim", "local"])
+def test_a_crash_strikes_at_an_open_that_empties_its_file(tmp_path, world):
+    """The ledger has that as a truncate, and it is where a file is overwritten in place."""
+    entry = "kill at truncate of checkpoint while running checkpoint"
+
+    result = run(tmp_path, "maintenance", entry, mistake=fragile.IN_PLACE, world=world)
+
+    assert result.valid is False
+    assert f"system: {entry}" in result.data["facts"]["everyday_faults_struck"]

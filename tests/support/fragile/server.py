@@ -42,7 +42,8 @@ def empty_log():
 
 def checkpoint():
     text = "".join(f"{key} {stamp} {value}\n" for key, (stamp, value) in values.items())
-    file = os.open("checkpoint.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+    name = "checkpoint" if mistake == "overwrites its checkpoint" else "checkpoint.new"
+    file = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     try:
         os.write(file, text.encode())
         os.fsync(file)
@@ -50,7 +51,7 @@ def checkpoint():
         if mistake != "checkpoint ignores errors":
             raise
     os.close(file)
-    os.rename("checkpoint.new", "checkpoint")
+    os.rename(name, "checkpoint")
     sync_folder()
     empty_log()
 

@@ -18,6 +18,8 @@ MISTAKES = {
     "newest timestamp wins": "wrong_clocks",
 }
 """Planted bug -> the opening that is of its kind."""
+IN_PLACE = "overwrites its checkpoint"
+"""Only an entry of the list is sure to show this one."""
 
 
 class Fragile(System):
@@ -26,7 +28,7 @@ class Fragile(System):
     port = 7000
     faults = NewName.faults
     maintenance = ("checkpoint",)
-    options = {"mistake": ("none", *MISTAKES)}  # noqa: RUF012 - as users write it
+    options = {"mistake": ("none", *MISTAKES, IN_PLACE)}  # noqa: RUF012 - as users write it
 
     def command(self, node):
         server = Path(__file__).with_name("server.py")

@@ -52,12 +52,14 @@ class CrashGate:
         """Let the held operation fail."""
         self._released.set()
 
-    def meet(self, operation: str, *paths: str, span: Span = (0, 0)) -> DiskCrash | None:
-        """Count an operation on `paths`, which writes `span`; return the armed crash if this is
-        its operation.
+    def meet(
+        self, operation: str, *paths: str, span: Span = (0, 0), is_open: bool = False
+    ) -> DiskCrash | None:
+        """Count an operation on `paths`, which writes `span` or `is_open` with O_TRUNC; return the
+        armed crash if this is its operation.
         """
         crash = self._crash
-        if crash is None or operation != crash.operation:
+        if crash is None or operation != crash.operation or (is_open and not crash.counts_opens):
             return None
         if crash.torn and span[0] // SECTOR_BYTES >= (span[1] - 1) // SECTOR_BYTES:
             return None

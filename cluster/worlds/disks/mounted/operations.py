@@ -76,15 +76,18 @@ def _operation(method: Callable[P, R]) -> Callable[P, R]:
     The traceback of an unexpected error is kept for the harness. An armed crash holds the program
     outside of the lock.
     """
-    kind = _KINDS.get(method.__name__, "")
+    own_kind = _KINDS.get(method.__name__, "")
 
     @wraps(method)
     def held(*arguments: P.args, **keywords: P.kwargs) -> R:
         self = arguments[0]
         assert isinstance(self, Operations)
+        is_open = method.__name__ == "open" and bool(cast("int", arguments[2]) & os.O_TRUNC)
+        kind = "truncate" if is_open else own_kind
         paths = [str(path)[1:] for path in arguments[1 : 3 if kind == "rename" else 2]]
         span = _written(*arguments[2:4]) if kind == "write" else (0, 0)
-        crash = self.gate.meet(kind, *paths, span=span) if _HIDDEN not in paths[-1] else None
+        is_hidden = _HIDDEN in paths[-1]
+        crash = None if is_hidden else self.gate.meet(kind, *paths, span=span, is_open=is_open)
         if crash is not None and not crash.after:
             self.gate.hold(kind, paths[-1])
         try:
@@ -114,7 +117,7 @@ def _operation(method: Callable[P, R]) -> Callable[P, R]:
                 self.mistake = self.mistake or traceback.format_exc()
                 raise
 
-    return held if kind else guarded
+    return held if own_kind or method.__name__ == "open" else guarded
 
 
 class Operations:

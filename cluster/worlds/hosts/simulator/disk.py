@@ -191,12 +191,13 @@ class Disk:
         return path
 
     def begin(
-        self, by: Node, operation: str, *paths: str, span: Span = (0, 0)
+        self, by: Node, operation: str, *paths: str, span: Span = (0, 0), is_open: bool = False
     ) -> Callable[[], None]:
         """Count an operation, and return what to call after it. Both raise Crashed at the armed
         one.
         """
-        crash = self.gate.meet(operation, *paths, span=span) if by is self.node else None
+        is_own = by is self.node
+        crash = self.gate.meet(operation, *paths, span=span, is_open=is_open) if is_own else None
         if crash is None:
             return _go_on
         self.volume.must_tear = crash.torn

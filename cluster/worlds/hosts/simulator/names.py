@@ -171,9 +171,11 @@ class Names:
 
         def returned(descriptor: int) -> None:
             if descriptor >= 0:
+                end = place[0].begin(thread.node, "truncate", place[1], is_open=True)
                 self._truncate(place, 0)
                 inode = place[0].volume.attributes(place[1]).st_ino
                 place[0].notice_open(thread, descriptor, inode)
+                end()
 
         name = NAMES[thread.number]
         if not flags & os.O_ACCMODE and (error := _why_not_writable(thread, place)):
