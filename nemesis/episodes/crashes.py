@@ -89,8 +89,12 @@ class Crashes:
             return len(struck) == len(self._armed) or stands_still or too_late()
 
         await wait_until(self._faults.world, all_struck, limit_ns, _POLL_NS)
-        armed = self._armed
+        armed, is_on_disk = self._armed, not self._pattern
         await self.disarm()
+        if is_on_disk and rules_of(self._faults.world).lists_places:
+            # A client may learn of a crash before the end of the process is noticed.
+            crashed_at = cast("DiskCrashes", self._world).crashed_at
+            struck |= {node: step for node in armed if (step := crashed_at(node))}
         if struck and (others := [node for node in armed if node not in struck]):
             await self._faults.stop(others, self._how)
         return struck
