@@ -6,7 +6,7 @@ Writes are appended to numbered segments, ``N.data``, and a later record overrid
 An index in memory says where the newest record of each key is. A sealed segment gets a hint file,
 ``N.hint``, which spares the next start from reading it. Merges replace several segments by one.
 
-A request and its answer are one line of JSON each. A write that finds no room is refused. Any
+A request and its answer are one line of JSON each. A write that finds no space is refused. Any
 other error of the disk ends the server, unless it only costs a hint file.
 """
 

@@ -23,7 +23,7 @@ class FileStore(System):
     faults = ("kill", "power", "pause", "disk")
     maintenance = ("merge",)
     # A plain table, as users write it, so without the ClassVar that RUF012 asks for.
-    options = {"bug": ("none", *BUGS)}  # noqa: RUF012
+    options = {"bug": ("none", *BUGS)}  # noqa: RUF012 - as users write it
 
     def command(self, node: Node) -> list[Any]:
         return [sys.executable, SERVER, node.address, node.port, node.data, self.options["bug"]]

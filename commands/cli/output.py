@@ -178,11 +178,11 @@ def _short_pass(summary: Summary) -> list[str]:
     runs = [f"  runs:      {runs_phrase(summary.runs)}"] if summary.set_aside else []
     end = [*(runs if is_plain else account_lines(summary)), *_promise(summary, is_short=True)]
     end.append(f"  report:    {summary.report}")
-    room = PASS_LINES - len([*top, *middle, *end])
+    free = PASS_LINES - len([*top, *middle, *end])
     ticks = guarantee_lines([summary])
     if summary.services:
-        ticks = with_fewer_ticks(ticks, room - len(gap_lines(summary, 0)))
-    return [*top, *ticks, *gap_lines(summary, room - len(ticks)), *middle, *end]
+        ticks = with_fewer_ticks(ticks, free - len(gap_lines(summary, 0)))
+    return [*top, *ticks, *gap_lines(summary, free - len(ticks)), *middle, *end]
 
 
 def _print_lines(lines: Iterable[str]) -> None:

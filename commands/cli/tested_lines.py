@@ -14,19 +14,20 @@ _LINES_OF_A_GAP: Final = 2
 _LABEL: Final = "  gaps:      "
 
 
-def gap_lines(summary: Summary, room: int | None) -> list[str]:
-    """Return the most important gaps in about `room` lines, and count the others; None: all."""
-    most = None if room is None else _LINES_OF_A_GAP
+def gap_lines(summary: Summary, free: int | None) -> list[str]:
+    """Return the most important gaps in about `free` lines, and count the others; None: all."""
+    most = None if free is None else _LINES_OF_A_GAP
     indent = " " * len(_LABEL)
     gaps = [
         wrapped(indent if number else _LABEL, words, most)
         for number, words in enumerate(gap_phrases(summary))
     ]
     lines = [line for gap in gaps for line in gap]
-    if room is None or len(lines) <= (room := min(max(room, _GAP_LINES_MIN), _GAP_LINES_MAX)):
+    free = len(lines) if free is None else min(max(free, _GAP_LINES_MIN), _GAP_LINES_MAX)
+    if len(lines) <= free:
         return lines
     lines = []
-    while len(lines) + len(gaps[0]) < room:
+    while len(lines) + len(gaps[0]) < free:
         lines += gaps.pop(0)
     return [
         *lines,
@@ -34,11 +35,11 @@ def gap_lines(summary: Summary, room: int | None) -> list[str]:
     ]
 
 
-def with_fewer_ticks(lines: Sequence[str], room: int) -> list[str]:
-    """Return the lines of guarantees, with the last ticks counted in one if they lack `room`."""
+def with_fewer_ticks(lines: Sequence[str], free: int) -> list[str]:
+    """Return the lines of guarantees. If too few are `free`, one line counts the last ticks."""
     holding = [line for line in lines if line.lstrip().startswith("✓")]
-    hidden = holding[max(1, len(holding) - (len(lines) - room + 1)) :]
-    if len(lines) <= room or len(hidden) < 2:
+    hidden = holding[max(1, len(holding) - (len(lines) - free + 1)) :]
+    if len(lines) <= free or len(hidden) < 2:
         return [*lines]
     more = f"  ✓ and {counted(len(hidden), 'more guarantee')} in the report"
     return [*(line for line in lines if line not in hidden), more]
