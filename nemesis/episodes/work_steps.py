@@ -39,9 +39,12 @@ class WorkSteps:
         """
         clients, world, faults = self._clients, self._world, self._faults
         clients.count_from(self._world.now_ns())
+        ends_early = rules_of(world).lists_places
+        # An error that came before this burst must not end it, nor every later one.
+        awaits_error = ends_early and not faults.with_errors()
 
         def is_over() -> bool:
-            if rules_of(world).lists_places and (faults.has_ended() or faults.with_errors()):
+            if (ends_early and faults.has_ended()) or (awaits_error and faults.with_errors()):
                 return True
             return clients.writes + clients.reads >= int(count)
 
