@@ -77,6 +77,8 @@ class Rules:
     """A scenario's `must_strike` counts, and its faults see the events during episodes too."""
     lists_places = _Since(8)
     """Every system has a list of faults, with an entry for each file operation and child."""
+    compares_at_calm = _Since(8)
+    """Replicas are compared at every calm and under promises, and installs are observed."""
 
     @property
     def is_outdated(self) -> bool:

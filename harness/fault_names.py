@@ -39,6 +39,7 @@ _OF_ABILITIES: Final = {
     "link-faults": "bad-link",
     "disk-faults": "disk",
     "file-faults": "damage",
+    "old-disks": "roll-back",
     "process-kills": "kill-process",
 }
 _VERB: Final = re.compile(r"\S+")

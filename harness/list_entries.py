@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 SERVING, STARTING, CATCHING_UP = "serving", "starting", "catching up"
 STARTING_CLEANLY: Final = "starting after a stop"
+RECEIVING, INSTALLING = "receiving a snapshot", "installing a snapshot"
 RUNNING: Final = "running "
 """The phases of a node. This one is followed by the name of a maintenance operation."""
 BUSY, IDLE = "busy", "idle"

@@ -31,6 +31,7 @@ _NOUNS: Final = {
     "disk-flip": ("disk with inverted bits", "disks with inverted bits"),
     "disk-truncate": ("truncated file", ""),
     "disk-stale": ("return to old files", "returns to old files"),
+    "disk-old": ("old disk", ""),
     "disk-wipe": ("wiped disk", ""),
     "disk-swap": ("swapped disk", ""),
     "disk-short": ("disk with short reads", "disks with short reads"),

@@ -41,6 +41,9 @@ def guarantees(
     }
     for name, _ in broken_rules - ticked:  # this may concern any tick of its checker
         checkers.pop(name, None)
+    if any(traits[name].promise == "data" for name, _ in broken_rules if name in traits):
+        checkers = {name: one for name, one in checkers.items() if not traits[name].rests_on_data}
+    checkers = dict(sorted(checkers.items(), key=lambda one: not traits[one[0]].is_main))
     totals = _totals(runs)
     crashes = crashes_phrase(runs)
     # The crashes are named once, in the last line that is about them.
@@ -49,7 +52,7 @@ def guarantees(
     for name, checker in checkers.items():
         for tick in traits[name].ticks:
             facts = [fact for fact, _ in _FACT.findall(tick.evidence)]
-            is_promised = not tick.is_optional or all(fact in totals for fact in facts)
+            is_promised = not tick.is_optional or {*facts} <= {*totals, *checker.facts}
             if not is_promised or (name, tick.invariant) in broken_rules:
                 continue
             words = _filled(tick.words, totals, checker.facts)

@@ -167,10 +167,13 @@ async def carry_lock(caller: NodeCaller, operation: Operation) -> Any:
     return token
 
 
+async def carry_with_comparison(carry: Carry, caller: NodeCaller, operation: Operation) -> Any:
+    """Compare the nodes, or carry out any other operation."""
+    return await (caller.compare() if operation.f == COMPARE else carry(caller, operation))
+
+
 async def carry_with_hooks(carry: Carry, caller: NodeCaller, operation: Operation) -> Any:
     """Carry out an operation that optional methods add to a workload, or one of its own."""
-    if operation.f == COMPARE:
-        return await caller.compare()
     if operation.f == READ_BACK:
         return await carry_register(caller, operation)
     if operation.f == REVISION:

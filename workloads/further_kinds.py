@@ -13,8 +13,8 @@ from typing import Any, Final
 from cluster.requests import MISMATCH
 from harness.checkers.run.accounts import FURTHER_KINDS
 from harness.history.operation import SPARE_DELETE, WRITE_AGAIN, Operation
+from harness.runner.node_states import client_nodes
 from workloads.ending import RETRY_NS
-from workloads.node_states import client_nodes
 from workloads.stuck_keys import KeyWrites
 from workloads.system_client import NodeCaller, Unsuccessful
 

@@ -63,6 +63,7 @@ from workloads.client_calls import (
     carry_register,
     carry_set,
     carry_set_of_keys,
+    carry_with_comparison,
     carry_with_hooks,
 )
 from workloads.declared_kinds import kinds_of_promise, kinds_of_shipped
@@ -368,7 +369,10 @@ def on_system(
         return _as_promise(adapted, definition, clients, last_readers, read_limits), aside
     if reads_back and not is_built_in:
         client = SystemClient(with_answers_of(variant.reads, final), timeouts)
-        return replace(adapted, client=client, checkers=(*checkers, FinalAnswers())), aside
+        # Its own checkers would meet the operation of a last comparison, so only calms have one.
+        compares = clients and clients.rules.compares_at_calm and "local_state" in clients.methods
+        added = [FinalAnswers(), *([NodeAgreement()] if compares and nodes > 1 else [])]
+        return replace(adapted, client=client, checkers=(*checkers, *added)), aside
     if clients is None or not is_built_in:
         return adapted, aside
     variant = replace(variant, carry=partial(carry_with_hooks, variant.carry))
@@ -436,7 +440,8 @@ def _as_promise(
         workload, generator=load.generator(), final_generator=final.generator(), checkers=checkers
     )
     # A method that is called `read` or `write` need not mean what it does in our workloads.
-    clients = replace(clients, methods=frozenset(), key_bytes=0, rules=NEWEST_RULES)
+    hooks = {"local_state"} - definition.actions.keys() if clients.rules.compares_at_calm else set()
+    clients = replace(clients, methods=clients.methods & hooks, key_bytes=0, rules=NEWEST_RULES)
     # Readers show early which nodes serve reads. A single node needs none.
     ready = [one for one in definition.reads if one.weight and load.can_draw(one)]
     reads = load.generator(ready) if ready and len(threads) > 1 else None
@@ -568,7 +573,7 @@ def _with_hooks(
         load = with_large_values(load, workload.name, clients.rules, is_joint=clients.is_joint)
     methods = frozenset() if clients.first else clients.methods
     compares = "local_state" in methods and nodes > 1
-    checkers: list[Checker] = [NodeAgreement()] if compares else []
+    checkers: list[Checker] = [NodeAgreement(clients.nodes)] if compares else []
     if "newest_revision" in methods:
         checkers.append(WithCircumstances(Revisions()))
     clients = replace(clients, readers=0 if reads is None else nodes)
@@ -584,7 +589,9 @@ def _with_hooks(
     epilogue = [variant.epilogue or workload.epilogue, *([{"f": COMPARE}] if compares else [])]
     return replace(
         workload,
-        client=SystemClient(variant.carry, timeouts, clients=clients),
+        client=SystemClient(
+            partial(carry_with_comparison, variant.carry), timeouts, clients=clients
+        ),
         generator=on_threads(threads, with_spares(load, spares) if spares else load),
         readers=workload.readers if reads is None else beside,
         epilogue=on_threads([clients.first], epilogue),

@@ -15,8 +15,8 @@ from typing import Any, Final
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS, Generator, numbered
 from harness.history.operation import WRITE_AGAIN, Operation
+from harness.runner.node_states import client_nodes, given_up
 from workloads.acknowledged import Acknowledged
-from workloads.node_states import client_nodes, given_up
 from workloads.system_client import Carry, NodeCaller, Unsuccessful
 
 KEYS_MAX: Final = 20

@@ -15,14 +15,14 @@ import msgspec
 from cluster.requests import BAD_REPLY
 from cluster.rules import FIRST, NEWEST_RULES, Rules
 from cluster.trace import Fault, Stopped
-from cluster.worlds.run_signals import RunSignals
+from cluster.worlds.run_signals import RunSignals, signals_of
 from cluster.worlds.world import Mailbox, World
 from harness.checkers.run.rejoin import broken_at, damaged_nodes
 from harness.generator import SECOND_NS
 from harness.history.operation import WRONG_ANSWER, Operation
 from harness.runner.client import WrongAnswer
+from harness.runner.node_states import client_nodes, compare_nodes, given_up
 from harness.runner.timeouts import ClientTimeouts
-from workloads.node_states import client_nodes, compare_nodes, given_up
 
 if TYPE_CHECKING:
     from cluster.worlds.system.connection import SystemConnection
@@ -55,14 +55,15 @@ _WRITES = ("write", "cas", "delete", "add", "increment", "enqueue")
 
 
 class Clients(msgspec.Struct, frozen=True, kw_only=True):
-    """The clients of one run: their `methods`, the `threads` of the load and those of the
-    `readers`, the size to which keys are padded, and how long nodes may take to agree in the end.
+    """The clients of one run: their `methods` and `nodes`, the `threads` of the load and those of
+    the `readers`, the size to which keys are padded, and how long nodes may take to agree.
 
     In a joint run they are those of one workload: its threads begin at `first`, those of the next
     come `period` later, and its readers pause `slower` times as long.
     """
 
     methods: frozenset[str] = frozenset()
+    nodes: tuple[str, ...] = ()
     threads: int = 1
     readers: int = 0
     key_bytes: int = 0
@@ -188,6 +189,8 @@ class NodeCaller:
         """See `compare_nodes`."""
         if self._timeouts.is_hopeless:
             raise Unsuccessful("fail", "most nodes did not come back")
+        if signals_of(self.world).replicas_differ:
+            raise Unsuccessful("fail", "they have differed before")
         writes = "write" in self._clients.methods
         return await compare_nodes(self.world, self._clients.agree_ns, writes=writes)
 
@@ -291,8 +294,8 @@ class NodeCaller:
 
     def _connect(self) -> SystemConnection:
         connection = cast("SystemConnection", self.world.connect(self.node))
-        # A user's workload has no `methods`, and may write values of any type.
-        connection.checks_types = bool(self._clients.methods)
+        # A user's workload has no further `methods`, and may write values of any type.
+        connection.checks_types = bool(self._clients.methods - {"local_state"})
         return connection
 
     def _now_ns(self) -> int:

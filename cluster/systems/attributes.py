@@ -13,7 +13,7 @@ from cluster.node_names import OWN
 from cluster.systems.dependency import Dependency
 from cluster.systems.placeholders import NAMES
 from cluster.systems.services import names_a_service, services_of
-from cluster.systems.system import Service, System
+from cluster.systems.system import CATCH_UP, REFUSE, Service, System
 
 NODES_MAX = 99
 PORT_MAX = 65_535
@@ -58,6 +58,7 @@ _TEXT: Rule = (_is_text, "text")
 _COMMAND: Rule = (is_command, 'a list of texts, such as ["mydb", "--port", "7000"]')
 _TEXTS: Rule = (_table_of(_is_text), "a table of texts")
 _TIMEOUT: Rule = (lambda value: _is_seconds(value) and value > 0, "a number of seconds above 0")
+_PATTERNS = ("snapshot_received", "old_disk_message")
 
 _ATTRIBUTES: Mapping[str, Rule] = {
     **dict.fromkeys(("name", "user", "source", "install", "image", "dockerfile"), _TEXT),
@@ -70,6 +71,8 @@ _ATTRIBUTES: Mapping[str, Rule] = {
         "a table of options, each with a list of values",
     ),
     "maintenance": (_list_of(lambda one: isinstance(one, str)), "a list of methods of the client"),
+    **dict.fromkeys(_PATTERNS, (lambda value: isinstance(value, str), "a regular expression")),
+    "on_old_disk": (lambda value: value in ("", REFUSE, CATCH_UP), f'"{REFUSE}" or "{CATCH_UP}"'),
     "shares_data": (_list_of(lambda one: isinstance(one, str)), "a list of workloads"),
     "keep_variables": (_list_of(lambda one: isinstance(one, str)), "a list of names"),
     "workloads": (_list_of(_is_text), "a list of files"),
@@ -124,12 +127,15 @@ def check_values(values: Mapping[str, Any]) -> None:
         allows, words = _KEYS[name]
         if not allows(value):
             raise ValueError(f"{name}: {reprlib.repr(value)} is not allowed; allowed: {words}")
-    for pattern in values.get("log_errors", ()):
+    patterns = [("log_errors", pattern) for pattern in values.get("log_errors", ())]
+    for name, pattern in [*patterns, *((name, values.get(name, "")) for name in _PATTERNS)]:
         try:
             re.compile(pattern)
         except (re.error, RecursionError, OverflowError) as error:
             shown = reprlib.repr(pattern)
-            raise ValueError(f"log_errors: {shown} is no regular expression: {error}") from None
+            raise ValueError(f"{name}: {shown} is no regular expression: {error}") from None
+    if values.get("old_disk_message") and values.get("on_old_disk") != REFUSE:
+        raise ValueError(f'old_disk_message: it has no effect without on_old_disk = "{REFUSE}"')
 
 
 def check_service_name(name: object, options: Collection[str]) -> None:

@@ -35,6 +35,7 @@ from cluster.systems.protocols.server import Server
 from cluster.systems.system import Node, Service, System
 from cluster.systems.weaknesses import OF_ANY_SERVICE
 
+OF_REPLICAS = ("snapshot_received", "on_old_disk", "old_disk_message")
 _MAELSTROM = "maelstrom"
 _FURTHER_PLACEHOLDERS = ("value_bytes", "slow", "rejoined", "member")
 
@@ -80,6 +81,9 @@ class Description(ServiceDescription, frozen=True, kw_only=True):
     options: dict[str, _Value | Annotated[list[_Value], msgspec.Meta(min_length=1)]] = {}
     draws: dict[str, list[_Value]] = {}
     maintenance: list[str] | None = None
+    snapshot_received: str = ""
+    on_old_disk: str = ""
+    old_disk_message: str = ""
     shares_data: list[str] = []
     keep_variables: list[str] = []
     workloads: list[str] = []
@@ -209,7 +213,7 @@ def described(
     fields |= system_defaults(fields["stated_protocol"], services.values(), services.values())
     fields |= {"name": found.name or path.stem, "options": found.options}
     same = ("sizes", "draws", "shares_data", "workloads", "timeout_s", "failover_timeout_s")
-    fields |= {field: getattr(found, field) for field in same}
+    fields |= {field: getattr(found, field) for field in (*same, *OF_REPLICAS)}
     fields["keep_variables"] = found.keep_variables
     fields["promises"] = fields.get("promises", {}) | found.promises
     fields["source"] = found.source or fields.get("source", "")

@@ -29,6 +29,8 @@ class PySyncObj(Shipped):
     sizes = (1, 3, 5)
     draws = {"snapshot_entries": (5000, 50)}
     maintenance = ("snapshot",)
+    # The journal is written through memory, so its size does not show an install.
+    snapshot_received = r"^dump\.1\.tmp$"
     faults = ("kill", "pause", "partition", "upgrade")
     unsafe = {"reads": ("local",)}
     unpromised = "at a power loss: PySyncObj never fsyncs"

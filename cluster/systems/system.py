@@ -17,6 +17,9 @@ from cluster.node_names import service_of
 from cluster.systems.log_errors import LOG_ERRORS
 from cluster.weakness import Weakness
 
+REFUSE, CATCH_UP = "refuse", "catch up"
+"""The values of `System.on_old_disk`."""
+
 
 class Fail(Exception):
     """Raised by a client when an operation certainly had no effect; it is recorded as ``fail``.
@@ -245,6 +248,16 @@ class System(Service):
     """Methods of the client without arguments that act at its node, such as ``snapshot`` or
     ``compact``.
     """
+    snapshot_received: str = ""
+    """A regular expression for a line of the log, or the name of a file, that a node writes only
+    when a peer sends it a snapshot; ``""``: its files tell, if the client has `local_state`.
+    """
+    on_old_disk: str = ""
+    """What a node must do when it starts on an older copy of its disk: ``"refuse"``, by an exit, or
+    ``"catch up"``; ``""``: no search tries that.
+    """
+    old_disk_message: str = ""
+    """A regular expression for a line that a node must log when it refuses."""
     shares_data: Sequence[str] = ()
     """Workloads whose methods use the keys or the table of another; a search runs them alone."""
     keep_variables: Sequence[str] = ()

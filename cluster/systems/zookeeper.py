@@ -187,7 +187,8 @@ class Client:
     def local_state(self) -> dict[str, Any]:
         """Return the server's own elements, and its keys with their zxid."""
         keys = {*self._session.get_children("/")} - {"zookeeper"}
-        zxids = {key: self._session.get(f"/{key}")[1].mzxid for key in keys}
+        asked = {key: self._session.get_async(f"/{key}") for key in keys}
+        zxids = {key: answer.get()[1].mzxid for key, answer in asked.items()}
         return zxids | dict.fromkeys(self._session.get_children(_ELEMENTS), "present")
 
     def _stored(self, value: int | None) -> bytes:

@@ -17,6 +17,14 @@ class RunSettings(msgspec.Struct, frozen=True, kw_only=True):
     """How long clients may be refused after an episode has undone its faults; 0: for any time."""
     has_jobs: bool = False
     """Whether the workload ``jobs`` runs, whose effects must go on within `recovery_ns` too."""
+    replicas: tuple[tuple[str, ...], ...] = ()
+    """The nodes of each store whose client has `local_state`."""
+    agree_ns: int = 0
+    """How long they may take to agree while writes are held."""
+    compares_at_calm: bool = False
+    """Whether each calm compares them: no other faults than episodes may be in force."""
+    may_write_keys: bool = False
+    """Whether the load writes keys with the client's `write`, so that one more does no harm."""
     lasting_exits: tuple[str, ...] = ()
     messages_tried: dict[str, tuple[str, ...]] = {}
     """`harness.scenario.Drawn` explains `lasting_exits` and `messages_tried`."""

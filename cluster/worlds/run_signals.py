@@ -43,6 +43,8 @@ class RunSignals(msgspec.Struct):
     """Whether the history so far is invalid, so that further faults would only cost time."""
     is_stuck: bool = False
     """Whether the system does not work with all faults undone. A further one might cure it."""
+    replicas_differ: bool = False
+    """Whether an episode has waited in vain for them to agree, so that the ending need not."""
     gap_ns: int = 0
     """The time between operations while a step hurries the clients; otherwise 0."""
     backlogs: list[Backlog] = []

@@ -180,8 +180,7 @@ def _short_pass(summary: Summary) -> list[str]:
     end.append(f"  report:    {summary.report}")
     free = PASS_LINES - len([*top, *middle, *end])
     ticks = guarantee_lines([summary])
-    if summary.services:
-        ticks = with_fewer_ticks(ticks, free - len(gap_lines(summary, 0)))
+    ticks = with_fewer_ticks(ticks, free - len(gap_lines(summary, 0)))
     return [*top, *ticks, *gap_lines(summary, free - len(ticks)), *middle, *end]
 
 

@@ -2,10 +2,13 @@
 
 from cluster.trace import Fault
 
+OLD_DISK = "disk-old"
+"""The return to an older copy of the whole disk, in a system that declares what must follow."""
+
 _FILE_DAMAGE = frozenset(
     {"disk-flip", "disk-misdirect", "disk-stale", "disk-swap", "disk-truncate", "disk-wipe"}
 )
-_DISK_FAULTS = frozenset({"disk-eio", "disk-full", "disk-short", "disk-small"}) | _FILE_DAMAGE
+_DISK_FAULTS = {"disk-eio", "disk-full", "disk-short", "disk-small", OLD_DISK, *_FILE_DAMAGE}
 """Faults after which a correct node may fail. A slow or healed disk is no excuse."""
 
 ROW_CORRUPT = "reg.row_corrupt"

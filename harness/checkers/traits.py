@@ -57,6 +57,10 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     ticks: tuple[Tick, ...] = ()
     is_about_crashes: bool = False
     """Whether its tick should say through how many crashes it has held."""
+    is_main: bool = False
+    """Whether its ticks are among those of a replicated store that come first."""
+    rests_on_data: bool = False
+    """Whether its ticks hold only if no checker of data has a finding, not even an accepted one."""
 
 
 DEFAULT_TRAITS: Final = Traits()

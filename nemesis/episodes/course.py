@@ -28,6 +28,10 @@ class Course:
         self.done["seen"].append(f"{self._world.now_ns() / SECOND_NS:.2f} s: {words}")
         self.done["counts"].update(filter(None, [counted]))
 
+    def is_stuck(self) -> bool:
+        """Return whether the system is not well although all faults were undone."""
+        return any(map(self.done.get, ("not_ready", "refused", "is_overdue")))
+
     def take_back(self) -> str:
         """Take the present step off the record, which gets an exact one; return its role."""
         return shlex.split(self.done["steps"].pop())[1]

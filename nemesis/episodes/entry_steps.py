@@ -7,7 +7,7 @@ has left stuck.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -24,8 +24,14 @@ from harness.list_entries import (
     FilePlace,
 )
 from nemesis.episodes import everyday
-from nemesis.episodes.everyday import Entry
-from nemesis.episodes.program_schedule import MAINTENANCE_MAX, ProgramAuthor, with_writes_max
+from nemesis.episodes.everyday import Entry, Fault
+from nemesis.episodes.program_schedule import (
+    LINK_DELAY_MS,
+    MAINTENANCE_MAX,
+    SYNC_DELAY_MS,
+    ProgramAuthor,
+    with_writes_max,
+)
 from nemesis.episodes.schedule import Steps
 from nemesis.episodes.steps import EIO, EIO_ONCE, EPISODE, FULL
 from nemesis.targets import shuffled
@@ -45,6 +51,9 @@ READY_MS, CATCH_UP_MS = 300, 2000
 """The same once a server is ready after its start, and after a partition. Later it only serves."""
 BACKLOG: Final = 10
 """So many operations at once leave work that only this node's files know of."""
+MISSED_OPERATIONS: Final = 600
+"""So many, or those of the longest burst, should outrun a low threshold for snapshots."""
+CLOCK_AHEAD_MS, CLOCK_NOTICED_MS = 3_600_000, 1500
 
 
 class _EntryAuthor(ProgramAuthor):
@@ -68,15 +77,22 @@ class _EntryAuthor(ProgramAuthor):
     def steps(self) -> Steps:
         fault, place = self._entry.fault, self._entry.place
         if isinstance(place, FilePlace):
-            return self._error_at(place) if fault.verb == "fail-disk" else self._crash_at(place)
-        if fault == everyday.BURST:
-            return [f"burst {2 * self._operations}", "await-work"]
-        if fault == everyday.MAINTENANCE:
-            return [*self._maintenance("all", self.scope.maintenance), "await-work"]
-        if fault == everyday.MISSED_WRITES:
-            return [*self._missed_writes(), "await-work"]
-        if fault == everyday.WRONG_CLOCK:
-            return [*self.wrong_clocks(), "await-work"]
+            at_place = {"fail-disk": self._error_at, "cut": self._cut_transfer}
+            return at_place.get(fault.verb, self._crash_at)(place)
+        openings: dict[Fault, Callable[[], Steps]] = {
+            everyday.BURST: lambda: [f"burst {2 * self._operations}"],
+            everyday.MAINTENANCE: lambda: self._maintenance("all", self.scope.maintenance),
+            everyday.MISSED_WRITES: self._missed_writes,
+            everyday.WRONG_CLOCK: self.wrong_clocks,
+            everyday.OLD_DISK: lambda: [f"roll-back {self._victim}"],
+            everyday.REPLAY: self._replays,
+            everyday.SNAPSHOT_TRANSFER: self._transfer,
+            everyday.LARGE_STATE: self._transfer,
+            everyday.CLOCK_WAS_AHEAD: self._clock_was_ahead,
+            everyday.MEMBER_IS_OUT: self._members_out,
+        }
+        if fault in openings:
+            return [*openings[fault](), "await-work"]
         if fault == everyday.IDLE_RESTARTS:
             return self._idle_restarts()
         return self._at_messages() if fault.verb == everyday.AT_MESSAGE else self._busy_and_idle()
@@ -133,10 +149,60 @@ class _EntryAuthor(ProgramAuthor):
         names = self.scope.maintenance[:MAINTENANCE_MAX]
         return [*steps, "await-writes 1000", *self._maintenance("others", names)]
 
+    def _replays(self) -> Steps:
+        """A snapshot comes first if the system can be asked for one. So the entries after it are
+        applied but in no snapshot, and nothing overwrites what their replay does.
+        """
+        snapshot = self._maintenance("all", self.scope.maintenance)
+        return [*snapshot, "await-writes 20", "hold-writes", *self._restarts(self._victim)]
+
+    def _restarts(self, role: str) -> Steps:
+        """The second start has only what the first one has left."""
+        how = self.stop() if self._is_repeat else "kill"
+        restart = [f"{how} {role}", "restore latest", "await-ready latest", "await-agreement"]
+        return ["await-agreement", *restart, f"{how} latest", *restart[1:]]
+
+    def _needing_snapshot(self) -> Steps:
+        """A node misses many writes, and the others drop them from their logs: in their
+        maintenance, and by a restart, which ends what they have kept in memory.
+        """
+        steps = [f"cut {self._victim}", *self.failover(), f"burst {MISSED_OPERATIONS}"]
+        steps += [*self._maintenance("others", self.scope.maintenance), "await-writes 20"]
+        if "kill" in self.scope.verbs and self.scope.starts_in_parts:
+            steps += ["kill others", "restore latest", "await-writes 5"]
+        return steps
+
+    def _transfer(self) -> Steps:
+        """Writes are held, so the install is all that the node does. Then it replays."""
+        steps = [*self._needing_snapshot(), "hold-writes", "restore touched"]
+        steps += ["await-install touched"]
+        return [*steps, *self._restarts("touched")] if "kill" in self.scope.verbs else steps
+
+    def _cut_transfer(self, place: FilePlace) -> Steps:
+        """Links and disk are slow, so the partition comes before the last chunk or the answer."""
+        steps = [*self._needing_snapshot(), f"slow-motion {LINK_DELAY_MS}"]
+        steps += [f"slow-disk touched {SYNC_DELAY_MS}"] if "slow-disk" in self.scope.verbs else []
+        steps += ["restore touched", f"await-file touched {_pattern(place)}", "cut touched"]
+        return [*steps, f"sleep {round(1000 * self._entry.outage_s)}", "await-work"]
+
+    def _clock_was_ahead(self) -> Steps:
+        """Few writes get the wrong time, so that only the log knows of it, and no snapshot."""
+        ahead = ["hold-writes", f"jump-clock all {CLOCK_AHEAD_MS}", f"sleep {CLOCK_NOTICED_MS}"]
+        right = ["hold-writes", "kill all", "jump-clock all 0"]
+        return [*ahead, "await-writes 20", *right, "await-calm", "await-writes 50"]
+
+    def _members_out(self) -> Steps:
+        """Each node is replaced in turn, so in the end none has the members of its first start."""
+        restart = ["await-writes 5", "kill others", "restore latest", "await-writes 5"]
+        turns = [[f"remove {node}", *self.failover(), *restart] for node in self.scope.nodes]
+        return [step for turn in turns for step in (*turn, "await-calm")][:-1]
+
     def _absence(self, place: FilePlace, how: str) -> Steps:
         """Take the node out, so that it comes to `place` on its way back. It is ``touched``
         afterwards. While it starts no client writes, as when that place was seen.
         """
+        if self._entry.is_in_install:
+            return self._needing_snapshot()
         if place.phase == CATCHING_UP:
             return self._missed_writes()
         how = "stop" if place.phase == STARTING_CLEANLY else how
@@ -144,6 +210,8 @@ class _EntryAuthor(ProgramAuthor):
         return [f"burst {BACKLOG}", f"{how} {self._victim}", *held]
 
     def _wait_ms(self, place: FilePlace) -> int:
+        if self._entry.is_in_install:
+            return PLACE_MS
         if place.phase == CATCHING_UP:
             return CATCH_UP_MS
         if place.phase.startswith(RUNNING):  # the operation is over by then

@@ -11,10 +11,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from cluster.node_names import service_of
+from harness.checkers.run.episode_facts import LARGE_TRANSFER, TRANSFER
 from harness.list_entries import (
     BUSY,
     CATCHING_UP,
     IDLE,
+    INSTALLING,
+    RECEIVING,
     RUNNING,
     SERVING,
     STARTING,
@@ -89,8 +92,20 @@ OF_DEPENDENCIES: Final = (
     Fault("lost replies", AT_MESSAGE, ("kill", AT_MESSAGE), 5),
     PARTITION,
 )
-OF_ALL_NODES: Final = (BURST, MAINTENANCE, IDLE_RESTARTS, MESSAGE_CRASHES, WRONG_CLOCK)
+OLD_DISK: Final = Fault("old disk", "roll-back", ("roll-back",), 4)
+REPLAY: Final = Fault("replay", "kill", ("kill", "hold-writes"), 3)
+SNAPSHOT_TRANSFER: Final = Fault(TRANSFER, "cut", ("cut", "hold-writes"), 7)
+LARGE_STATE: Final = SNAPSHOT_TRANSFER._replace(name=LARGE_TRANSFER)
+CLOCK_WAS_AHEAD: Final = Fault("restart after a clock was ahead", "kill", ("kill", "jump-clock"), 4)
+MEMBER_IS_OUT: Final = Fault("restart while a member is out", "remove", ("remove",), 10)
+OF_ALL_NODES: Final = (
+    *(BURST, MAINTENANCE, IDLE_RESTARTS, MESSAGE_CRASHES, WRONG_CLOCK),
+    *(CLOCK_WAS_AHEAD, MEMBER_IS_OUT),
+)
 """These are not for a role."""
+OF_FOLLOWERS: Final = (MISSED_WRITES, OLD_DISK, SNAPSHOT_TRANSFER)
+_FIRST: Final = (OLD_DISK, SNAPSHOT_TRANSFER, CLOCK_WAS_AHEAD, REPLAY, MEMBER_IS_OUT)
+"""What a replicated store must survive, and a random episode hardly ever brings about."""
 
 CRASHES_AT_FILES: Final = (
     Fault("kill", "kill", ("kill", "arm"), 1.5),
@@ -143,11 +158,18 @@ class Entry(NamedTuple):
     def needs_absence(self) -> bool:
         """Whether its node must be away before it can come to the place."""
         phase = self.place.phase if isinstance(self.place, FilePlace) else ""
-        return phase in (STARTING, STARTING_CLEANLY, CATCHING_UP)
+        return phase in (STARTING, STARTING_CLEANLY, CATCHING_UP) or self.is_in_install
+
+    @property
+    def is_in_install(self) -> bool:
+        """Whether its place is a step in the install of a snapshot."""
+        return isinstance(self.place, FilePlace) and self.place.phase in (RECEIVING, INSTALLING)
 
     @property
     def cost_s(self) -> float:
         """About how long it takes where programs start quickly."""
+        if self.is_in_install:
+            return SNAPSHOT_TRANSFER.cost_s + self.outage_s
         cost_s = (
             self.fault.cost_s + self.fault.turns * self.outage_s + ABSENCE_S * self.needs_absence
         )
@@ -164,6 +186,9 @@ def entries_at_places(target: Target, seen: Seen) -> Iterator[Entry]:
         entries += [
             Entry(target, fault, place=one) for one in _one_for_each_file(places, operation)
         ]
+    if received := [one for one in places if one.phase == RECEIVING]:
+        entries += [Entry(target, PARTITION, place=one) for one in received]
+        entries.append(Entry(target, LARGE_STATE))
     for number in sorted({one.number for one in counts if isinstance(one, ChildPlace)}):
         entries += [Entry(target, KILL_OF_CHILD, place=ChildPlace(number, m)) for m in (BUSY, IDLE)]
     for entry in entries:
@@ -218,13 +243,18 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
     files still gets its other faults soon.
     """
     with_files = {one.target.name for one in entries if isinstance(one.place, FilePlace)}
-    turns: Counter[tuple[str, Fault, bool]] = Counter()
+    turns: Counter[tuple[str, Fault, bool, bool]] = Counter()
 
     def weight(entry: Entry) -> float:
         target, fault = entry.target, entry.fault
+        if fault in _FIRST and target.role != "leader":
+            return _FIRST.index(fault) / len(_FIRST)
         if entry.place:
-            turns[target.name, fault, entry.needs_absence] += 1
-            turn = turns[target.name, fault, entry.needs_absence]
+            kind = (target.name, fault, entry.needs_absence, entry.is_in_install)
+            turns[kind] += 1
+            turn = turns[kind]
+            if entry.is_in_install and turn == 1 and fault.verb in ("cut", "power"):
+                return 0
             # A cluster has time for few entries, so the first ones should not be near twins.
             is_twin = target.role == "leader" or (bool(target.role) and fault.verb == "kill")
             return entry.cost_s * (2 * turn - 1) * (2 if is_twin else 1)
@@ -234,7 +264,7 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
             return 1
         if fault in (KILL, IDLE_RESTARTS) and target.name in with_files and not target.role:
             return entry.cost_s / 2  # and these the places of a start
-        if fault == LONG_OUTAGE:  # it is late enough by its cost
+        if fault in (LONG_OUTAGE, LARGE_STATE, REPLAY):  # they are late enough by their cost
             return entry.cost_s
         # A client learns that its request may be half done, but what a worker leaves half done was
         # acknowledged long ago.

@@ -10,6 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple, cast, get_args
 
+from cluster.ledger import LedgerRecord
 from cluster.node_names import service_of
 from cluster.systems.dependency import Dependency
 from cluster.systems.services import is_worker, kind_of, tells_leader
@@ -113,6 +114,12 @@ class PlaceWatch:
         """Note that the starts are over."""
         self._enter(self.starting_servers(), "")
 
+    def add(self, node: str, counts: Counter[FilePlace]) -> None:
+        """Note how often `node` has come to these places."""
+        for place, count in with_random_names_joined(counts, _RANDOM_NAMES_MIN).items():
+            if self._is_on:
+                self._seen[self._target(node)][place] += count
+
     def take(self) -> dict[str, dict[str, int]]:
         """Return how often each target has come to each place since the last call."""
         for node, stretch in [*self._stretches.items()]:
@@ -140,14 +147,7 @@ class PlaceWatch:
 
     def _count_operations(self, node: str, stretch: _Stretch) -> None:
         records = self._world.disk_records(node, stretch.position)
-        counts: Counter[FilePlace] = Counter()
-        for (operation, path), count in Counter((r.operation, r.path) for r in records).items():
-            # A file that has lost its name is gone after any crash.
-            if operation in _OPERATIONS and (path or operation == "fsync_dir"):
-                files = kind_of_path(path) or TOP_FOLDER
-                counts[FilePlace(operation, files, stretch.phase)] += count
-        for place, count in with_random_names_joined(counts, _RANDOM_NAMES_MIN).items():
-            self._seen[self._target(node)][place] += count
+        self.add(node, file_places(records, stretch.phase))
 
     def _count_children(self) -> None:
         if self._is_on and "process-kills" in self._faults.world.capabilities:
@@ -159,3 +159,13 @@ class PlaceWatch:
     def _target(self, node: str) -> str:
         role = "leader" if node == self._leader else "follower"
         return target_name(service_of(node), role if self._has_roles else "")
+
+
+def file_places(records: Sequence[LedgerRecord], phase: str) -> Counter[FilePlace]:
+    """Return how often `records` come to each place."""
+    counts: Counter[FilePlace] = Counter()
+    for (operation, path), count in Counter((r.operation, r.path) for r in records).items():
+        # A file that has lost its name is gone after any crash.
+        if operation in _OPERATIONS and (path or operation == "fsync_dir"):
+            counts[FilePlace(operation, kind_of_path(path) or TOP_FOLDER, phase)] += count
+    return counts

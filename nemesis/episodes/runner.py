@@ -35,9 +35,12 @@ from nemesis.episodes.course import Course
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import MS_NS, Faults
+from nemesis.episodes.install_watch import InstallWatch
 from nemesis.episodes.message_steps import MessageSteps
 from nemesis.episodes.place_watch import PlaceWatch
 from nemesis.episodes.refusals import Refusals, Refused
+from nemesis.episodes.replica_steps import ReplicaSteps
+from nemesis.episodes.rollback_steps import RollbackSteps
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
 from nemesis.episodes.waits import REACTION_NS, Clients, Patience, wait_until
 from nemesis.episodes.work_steps import WorkSteps
@@ -147,6 +150,13 @@ class _Runner:
         self._work = WorkSteps(self._faults, clients, self._course)
         self._children = ChildSteps(self._faults, self._course)
         self.places = PlaceWatch(self._faults)
+        self._replicas = ReplicaSteps(self._faults, clients, self._course)
+        self._installs = InstallWatch(self._faults, self._course, self._replicas, self.places)
+        rollbacks = RollbackSteps(self._faults, self._course, self.await_calm, self.await_writes)
+        self._parts = (
+            *(self, self._messages, self._work, self._children, self._crashes, self._faults),
+            *(self._replicas, self._installs, rollbacks),
+        )
         self._signals, self._settings = signals_of(world), settings_of(world)
         self._end_ns = 0
 
@@ -154,7 +164,7 @@ class _Runner:
         """Carry out one episode and return what happened."""
         faults = self._faults
         await faults.begin(value.get("order", self._world.nodes), value.get("group", 0))
-        if self._is_stuck():  # further episodes would only hide why, or cure it
+        if self._course.is_stuck():  # further episodes would only hide why, or cure it
             return {"nodes": []}
         self._course.begin(value["steps"])
         self._end_ns = value.get("end_ns", 0)
@@ -172,12 +182,12 @@ class _Runner:
                 continue
             done["steps"].append(text)
             await self._step(*shlex.split(text))
-            if self._is_stuck():
+            if self._course.is_stuck():
                 break
         if self._course.coming:
             self._note_cut()
         await self.undo()
-        if self._is_stuck() and (self._settings.is_drawn or done.get("is_overdue")):
+        if self._course.is_stuck() and (self._settings.is_drawn or done.get("is_overdue")):
             self._signals.is_stuck = True
         done["counts"]["files replaced"], self._crashes.replaced = self._crashes.replaced, 0
         return {**done, "counts": dict(+done["counts"]), "nodes": [*faults.hit]}
@@ -186,9 +196,6 @@ class _Runner:
         """Undo all faults."""
         await self._crashes.disarm()
         await self._faults.undo()
-
-    def _is_stuck(self) -> bool:
-        return any(map(self._course.done.get, ("not_ready", "refused", "is_overdue")))
 
     def _makes_no_more_faults(self) -> bool:
         return 0 < self._end_ns < self._world.now_ns() or self._signals.has_failed
@@ -205,13 +212,13 @@ class _Runner:
                 f"{verb} {','.join(arguments[0][:1] if verb == 'lead' else arguments[0])}"
             )
         self.places.before(verb, *arguments)
+        self._installs.before_step()
         await self._method(verb)(*arguments)
         self.places.after(verb)
 
     def _method(self, verb: str) -> Any:
         name = verb.replace("-", "_")
-        parts = (self, self._messages, self._work, self._children, self._crashes, self._faults)
-        return next(getattr(part, name) for part in parts if hasattr(part, name))
+        return next(getattr(part, name) for part in self._parts if hasattr(part, name))
 
     # -- faults ------------------------------------------------------------------------------------
 
@@ -443,14 +450,14 @@ class _Runner:
     async def await_work(self) -> None:
         """As `await_calm`; also, each workload must work again, and earlier jobs must be done."""
         await self.await_calm(of_all_workloads=True)
-        if self._refusals is not None and not self._is_stuck():
+        if self._refusals is not None and not self._course.is_stuck():
             for name in await self._refusals.stopped_calls(self._world, self._gap_ns()):
                 self._course.saw(f"{name} only fails, so no further fault begins", OVERDUE)
                 self._course.done["is_overdue"] = True
-        if not self._is_stuck() and not await self._work.earlier_work_is_done():
+        if not self._course.is_stuck() and not await self._work.earlier_work_is_done():
             self._course.saw("earlier work is not done, so no further fault begins", OVERDUE)
             self._course.done["is_overdue"] = True
-        if not self._is_stuck():
+        if not self._course.is_stuck():
             await self.places.all_serve()
 
     async def await_calm(self, *, of_all_workloads: bool = False) -> None:
@@ -486,7 +493,16 @@ class _Runner:
             if of_all_workloads and not self._signals.has_failed:
                 await wait_until(self._world, self._refusals.all_operations_work, self._gap_ns())
             await self._outlast(self._refusals, serving, calm_ns)
+        if self._settings.replicas and self._settings.compares_at_calm:
+            await self._compare_replicas()
+        self._installs.all_have_caught_up()
         self._crashes.enter(faults.members)
+
+    async def _compare_replicas(self) -> None:
+        if not self._course.is_stuck():
+            await self._replicas.await_agreement()
+        if not self._course.is_stuck():  # the next fault must meet a cluster at work
+            await self.await_writes(str(CALM_WRITES))
 
     def _gap_ns(self) -> int:
         """Return how long held writes and calls that hang may keep clients from a new attempt."""

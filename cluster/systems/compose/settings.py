@@ -13,6 +13,7 @@ from cluster.systems.attributes import TAKEN, check_values
 from cluster.systems.compose.deployment import Container, Deployment
 from cluster.systems.compose.left_out import LEAVE_OUT
 from cluster.systems.compose.programs import code_of, program_of
+from cluster.systems.described import OF_REPLICAS
 from cluster.systems.protocols.protocol import LOGIN
 
 KEEP_VARIABLES = "keep_variables"
@@ -29,7 +30,7 @@ _OF_SERVICES = {
 _TYPES = {str: "text, in quotes", bool: "true or false", list: "a list of names"}
 _AT_THE_TOP = (
     *("name", "faults", "promises", "source", "maintenance", "log_errors", "settle_s", "timeout_s"),
-    *("shares_data", "workloads"),
+    *("shares_data", "workloads", *OF_REPLICAS),
     *("final_timeout_s", "ready_timeout_s", "recovery_timeout_s", "failover_timeout_s"),
 )
 

@@ -26,6 +26,18 @@ class DataDirectories:
             name: Damager(DirectoryTree(folder / "data", folder / "kept"))
             for name, folder in folders.items()
         }
+        self._current = {
+            name: DirectoryTree(folder / "data", folder / "kept" / "%current")
+            for name, folder in folders.items()
+        }
+
+    def keep_current(self, node: str) -> None:
+        """Save the disk of a stopped node beside the copies that `damage` keeps."""
+        self._current[node].keep("")
+
+    def restore_current(self, node: str) -> None:
+        """Give a stopped node the disk back that `keep_current` has saved."""
+        self._current[node].restore("")
 
     def damage(self, hit: list[str], damage: FileDamage) -> dict[str, Any]:
         """Damage the disks of the stopped nodes in `hit`; return what was done.

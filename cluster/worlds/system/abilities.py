@@ -16,11 +16,14 @@ _ABILITIES = {
     "limit-files",
     "limits",
     "logs",
+    "old-disks",
     "pause",
     "power",
     "process-kills",
 }
-_LACKING = {"ssh": frozenset({"disk-ledger", "file-faults", "member-hooks", "process-kills"})}
+_LACKING = {
+    "ssh": frozenset({"disk-ledger", "file-faults", "member-hooks", "old-disks", "process-kills"})
+}
 """World -> what it cannot do."""
 
 

@@ -12,12 +12,13 @@ from typing import Any, cast
 
 import msgspec
 
+from cluster.node_names import OWN, service_of
 from cluster.rules import Rules
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.systems.dependency import Dependency
 from cluster.systems.shipped import Shipped
-from cluster.systems.system import System
+from cluster.systems.system import CATCH_UP, REFUSE, System
 from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.disks.data_directories import DataDirectories
@@ -151,13 +152,33 @@ class HostFaults(NodeProcesses):
     async def damage(self, node: str, damage: FileDamage) -> dict[str, Any]:
         """See `FileFaults`."""
         affected = require_stopped(self, node, damage)
+        is_rollback = (damage.kind, damage.path, service_of(node)) == ("stale", "", OWN)
+        demand = self.system.on_old_disk if is_rollback else ""
+        if demand == REFUSE:
+            await asyncio.to_thread(self._directories.keep_current, node)
         done = await asyncio.to_thread(self._directories.damage, affected, damage)
         for name in affected:
-            await self._slots[name].host.settle()
+            slot = self._slots[name]
+            await slot.host.settle()
             if damage.kind != "keep":
-                self._slots[name].damaged = True
-                self._fault(f"disk-{damage.kind}", name)
+                slot.damaged |= demand != CATCH_UP
+                self._fault("disk-old" if demand else f"disk-{damage.kind}", name)
+        if demand == REFUSE:
+            self._slots[node].refusal = self.system.old_disk_message
+        elif demand:  # from now on nothing excuses the node
+            self._fault("disk-heal", node)
         return done
+
+    async def end_rollback(self, node: str) -> None:
+        """Give a node that has refused its old disk the current one back. One that runs keeps the
+        old one, since it has acknowledged writes there.
+        """
+        slot = self._slots[node]
+        if not slot.running:
+            await asyncio.to_thread(self._directories.restore_current, node)
+            await slot.host.settle()
+        slot.damaged, slot.refusal, slot.failed_starts = False, "", 0
+        self._fault("disk-heal", node)
 
     # -- crashes at messages -----------------------------------------------------------------------
 

@@ -94,6 +94,8 @@ class NodeSlot:
         self.memory_limit_end_ns = 0.0
         """CLOCK_MONOTONIC until which its memory was limited; infinite while it is."""
         self.damaged = self.came_late = False
+        self.refusal = ""
+        """While it has an old disk: the pattern of the line with which it must end."""
         self.began_ns = 0
         """CLOCK_MONOTONIC at which the newest process began."""
         self.running_version = ""

@@ -257,6 +257,9 @@ class NodeProcesses(WallTimeline):
             if slot.intent
             else failure_in(slot.host.log, incarnation.log_start)
         )
+        if slot.refusal and not slot.intent:  # that need not be the line which looks like an error
+            line, _ = slot.find_log_line(incarnation.log_start, slot.refusal, unmasked=True)
+            message = line or message
         ending = Stopped(
             at_ns=incarnation.ended_ns,
             node=slot.node.name,

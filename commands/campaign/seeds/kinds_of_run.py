@@ -99,7 +99,7 @@ TRANSACTIONS_AT_FULL_SPEED: Final = 6
 isolation fails under contention.
 """
 SINGLE_LISTS_EVERY, CLUSTER_LISTS_EVERY = 2, 3
-CLUSTER_LIST_LENGTH: Final = 0.4
+CLUSTER_LIST_LENGTH: Final = 0.8
 """One of so many seeds works at the list of faults, in a cluster with this part of its seconds.
 Most bugs of a cluster need a sequence of faults, which only random episodes have.
 """

@@ -26,6 +26,7 @@ from commands.campaign.systems.everyday_list import is_application
 from commands.campaign.systems.faults import episode_scope, everyday_list, planned_entries
 from commands.campaign.systems.joint_scenarios import with_workloads
 from commands.campaign.systems.resolved_run import resolve
+from harness.checkers.run.episode_facts import LARGE_TRANSFER
 from harness.scenario import (
     ALL_NEMESES,
     NO_NEMESIS,
@@ -75,6 +76,7 @@ BACKLOG_WAITING_HZ: Final = 4.0
 LARGE_VALUES_HZ: Final = 100.0
 """The highest rate with large values."""
 VALUE_BYTES: Final = (4096, 32768, 32768)
+LARGE_STATE_VALUE_BYTES: Final = 16384
 BURSTS: Final = (1, 1, 3, 6)
 """Without bursts most operations are over before the next begins, so that transactions, for one,
 would hardly ever meet at a key.
@@ -138,13 +140,14 @@ def listed_faults(given: Scenario, system: System, seen: Seen) -> dict[str, floa
 
 def listed_seeds(given: Scenario, system: System) -> tuple[int, int]:
     """Return the number of the first seed that works at the list of faults, and the step to the
-    next. The first episodes of a cluster find more in a minute than its list does.
+    next. The first episodes of a cluster find more in a minute than its list does, but only the
+    list has the rollback that a system may ask for.
     """
     if is_application(system):
         return 0, 1
     if _is_single(given, system):
         return 1, kinds.SINGLE_LISTS_EVERY
-    return FIXED_TURNS, kinds.CLUSTER_LISTS_EVERY
+    return 1 if system.on_old_disk else FIXED_TURNS, kinds.CLUSTER_LISTS_EVERY
 
 
 def _draws_its_kind(given: Scenario, system: System) -> bool:
@@ -373,7 +376,10 @@ def _with_settings(plan: Scenario, system: System, draw: Stream) -> Scenario:
     """
     options = {name: turn_of(values, plan.seed, name) for name, values in system.draws.items()}
     habit = "" if plan.kind == kinds.CRASH else pick(draw, "", "", "large", "slow")
-    if plan.kind == kinds.DAMAGE or (habit == "large" and plan.kind != kinds.FULL_SPEED):
+    if any(entry.endswith(LARGE_TRANSFER) for entry in plan.drawn.entries):
+        options["value_bytes"] = LARGE_STATE_VALUE_BYTES
+        plan = replace(plan, rate=min(plan.rate, LARGE_VALUES_HZ))
+    elif plan.kind == kinds.DAMAGE or (habit == "large" and plan.kind != kinds.FULL_SPEED):
         options["value_bytes"] = pick(draw, *VALUE_BYTES)
         plan = replace(plan, rate=min(plan.rate, LARGE_VALUES_HZ))
     elif habit == "slow":

@@ -36,7 +36,7 @@ def list_for(
             targets = [service._replace(role=role) for role in ("follower", "leader")]
         for fault in faults:
             hit = [service] if fault in everyday.OF_ALL_NODES else targets
-            hit = hit[:1] if fault == everyday.MISSED_WRITES else hit
+            hit = hit[:1] if fault in everyday.OF_FOLLOWERS else hit
             entries += [Entry(target, fault, settle_s) for target in hit]
         for target in targets if rules.lists_places and not is_dependency else ():
             entries += everyday.entries_at_places(target, seen)
@@ -64,6 +64,20 @@ def _faults_of(system: System, service: Target, rules: Rules) -> Iterator[Fault]
             yield everyday.LONG_OUTAGE
         if is_cluster:
             yield everyday.MISSED_WRITES
+    if rules.compares_at_calm and is_own:
+        yield from _of_a_store(system, service.scope, is_cluster=is_cluster)
+
+
+def _of_a_store(system: System, scope: Scope, *, is_cluster: bool) -> Iterator[Fault]:
+    """Yield the faults that test replays, rollbacks and snapshots."""
+    if system.on_old_disk:
+        yield everyday.OLD_DISK
+    if is_cluster:
+        yield from (everyday.REPLAY, everyday.CLOCK_WAS_AHEAD)
+    if is_cluster and scope.fails_over:
+        yield everyday.SNAPSHOT_TRANSFER
+    if is_cluster and scope.starts_in_parts:
+        yield everyday.MEMBER_IS_OUT
 
 
 def _is_dependency(system: System, node: str) -> bool:

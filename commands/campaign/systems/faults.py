@@ -176,6 +176,7 @@ def episode_scope(run: ResolvedRun) -> Scope:
     verbs += ["stop", "remove"] if "kill" in allowed else []  # these end the node's process
     kind, drawn = type(system), scenario.drawn
     verbs += ["kill-process", "crash-at-next-message"] if drawn.kind == EVERYDAY else []
+    verbs += ["roll-back"] if drawn.kind == EVERYDAY and system.on_old_disk else []
     for name in drawn.episodes:
         check_word("drawn.episodes:", name, OPENINGS)
     # A stored seed may be run again with a time limit beyond the budget of its search.

@@ -24,11 +24,13 @@ from commands.campaign.run.shared_plan import Planned, make_test
 from commands.campaign.systems.faults import awaits_work, system_faults
 from commands.campaign.systems.joint_scenarios import PROMISE, with_workloads
 from commands.campaign.systems.options import BURST, OF_RUNS
+from commands.campaign.systems.replication import replication_checkers
 from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import all_may_exit, excusing_exits, with_port_advice
 from harness.checkers.checker import Checker
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.late_jobs import LateJobs
+from harness.checkers.run.node_agreement import NodeAgreement
 from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.checkers.run.shared_data import SharedData
 from harness.checkers.run.unused_disks import UnusedDisks
@@ -113,6 +115,8 @@ class _Load(msgspec.Struct, frozen=True, kw_only=True):
     """If the system has several stores: the load of each."""
     nodes: tuple[str, ...] = ()
     """If the system has several stores: the node of each thread."""
+    replicas: tuple[tuple[str, ...], ...] = ()
+    """The nodes of each store that are compared."""
 
     @property
     def promise(self) -> str:
@@ -171,7 +175,7 @@ def plan_system(
         workload = msgspec.structs.replace(workload, generator=NOTHING, readers=NOTHING)
     test = make_test(
         scenario,
-        msgspec.structs.replace(workload, checkers=_checkers(scenario, system, load)),
+        msgspec.structs.replace(workload, checkers=_checkers(run, load, limits)),
         package,
         nodes=run.nodes,
         strikes=faults.strikes,
@@ -214,6 +218,10 @@ def _settings(
         standstill_ns=standstill_ns,
         recovery_ns=recovery_ns if must_serve else 0,
         has_jobs=must_serve and "jobs" in load.stated and not awaits_work(scenario),
+        replicas=load.replicas if clients.rules.compares_at_calm else (),
+        agree_ns=clients.agree_ns,
+        compares_at_calm=all(fault.f == EPISODE for fault in scenario.faults),
+        may_write_keys="register" in load.promises and not load.of_stores,
         lasting_exits=scenario.drawn.lasting_exits,
         messages_tried=scenario.drawn.messages_tried,
     )
@@ -224,10 +232,15 @@ def _would_only_wait(signals: RunSignals | None) -> bool:
     return bool(signals and signals.has_failed and (signals.is_stuck or signals.backlogs))
 
 
-def _checkers(scenario: Scenario, system: System, load: _Load) -> tuple[Checker, ...]:
+def _checkers(run: ResolvedRun, load: _Load, limits: RecoveryLimits) -> tuple[Checker, ...]:
     """Return the checkers of `load`, and those that the system and the kind of run add."""
+    scenario, system = run.scenario, run.system
+    is_database = not load.promises.keys().isdisjoint({*JOINABLE} - {"jobs"})
     return (
         *excusing_exits(with_port_advice(load.workload.checkers, system), system, scenario.nodes),
+        *replication_checkers(
+            run, limits.rejoin_ns, is_compared=bool(load.replicas), is_database=is_database
+        ),
         UnusedDisks(has_state=not load.promises.keys().isdisjoint(JOINABLE)),
         *([LateJobs()] if containers_of(system) else []),
         *([SharedData()] if scenario.kind == TRIAL else []),
@@ -320,6 +333,7 @@ def _load_of_stores(
         stated={**ChainMap(*(load.stated for load in loads.values()))},
         of_stores={part.store: loads[part.store.name] for part in parts},
         nodes=tuple(asked),
+        replicas=tuple(nodes for load in loads.values() for nodes in load.replicas),
     )
 
 
@@ -334,9 +348,13 @@ def _load_at(
 ) -> _Load:
     """Return the load of the workloads `names` at the `nodes` of one store. Raises UserMistake."""
     make_load = partial(make_load, nodes=nodes)
+    clients = msgspec.structs.replace(clients, nodes=tuple(nodes))
     if clients.is_joint:
-        return _joint_load(scenario, names, clients, make_load, nodes=len(nodes), burst=burst)
-    return make_load(scenario, clients)
+        load = _joint_load(scenario, names, clients, make_load, nodes=len(nodes), burst=burst)
+    else:
+        load = make_load(scenario, clients)
+    is_compared = any(isinstance(one, NodeAgreement) for one in load.workload.checkers)
+    return msgspec.structs.replace(load, replicas=(clients.nodes,) if is_compared else ())
 
 
 def _load(
@@ -415,7 +433,7 @@ def _joint_load(
     burst: int,
 ) -> _Load:
     """Return the load of several workloads at so many `nodes`. Raises UserMistake."""
-    # The first workload compares the nodes, which a promise cannot.
+    # The first workload has the spare keys, which a promise cannot.
     names = sorted(names, key=lambda name: name == "jobs" or name not in JOINABLE)
     period = threads_each(scenario.concurrency, nodes)
     slower = min(len(names), READERS_SLOWER) if scenario.simulated or scenario.drawn.kind else 1

@@ -17,7 +17,7 @@ import msgspec
 from cluster.node_names import is_majority
 from cluster.trace import Event, Fault, Repaired, Stopped, WorkLost, ZerosLeft
 from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.disk_faults import is_disk_fault, is_file_damage
+from harness.checkers.disk_faults import OLD_DISK, is_disk_fault, is_file_damage
 from harness.checkers.finding import Finding
 from harness.checkers.run.struck_faults import failed_stops
 from harness.checkers.traits import traits_of
@@ -45,11 +45,12 @@ _CLEAN_STOP = "a clean stop"
 _PROCESS_KILL = "a kill of one process"
 _DAMAGE = "damaged files"
 _FAILING_DISK = "a failing disk"
+_OLD_DISK = "an old disk"
 REPAIR = "a repair"
 FAULT_WORDS = (
     *_CRASHES.values(),
     *(words for words, _ in _LASTING.values()),
-    *(_CLEAN_STOP, _PROCESS_KILL, _DAMAGE, _FAILING_DISK, REPAIR),
+    *(_CLEAN_STOP, _PROCESS_KILL, _DAMAGE, _FAILING_DISK, _OLD_DISK, REPAIR),
 )
 """All kinds of fault that can be named with a finding."""
 
@@ -307,7 +308,8 @@ def _struck(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[tuple[
         elif is_file_damage(event):
             struck[_DAMAGE, event.node] = ""
         elif is_disk_fault(event):
-            struck[_FAILING_DISK, event.node] = "disk-heal"
+            words = _OLD_DISK if event.action == OLD_DISK else _FAILING_DISK
+            struck[words, event.node] = "disk-heal"
         elif event.action in _LASTING and event.target:
             words, end = _LASTING[event.action]
             struck[words, event.node] = end

@@ -9,7 +9,16 @@ from harness.checkers.run.missed_faults import begun_faults
 from harness.checkers.run.struck_faults import CRASHES, struck_faults
 from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS
-from harness.list_entries import IDLE, ChildPlace, FilePlace, fault_and_place, target_and_fault
+from harness.list_entries import (
+    IDLE,
+    INSTALLING,
+    RECEIVING,
+    ChildPlace,
+    FilePlace,
+    Place,
+    fault_and_place,
+    target_and_fault,
+)
 
 LAST_EPISODE = "last_episode_at_ns"
 """The fact for when the last episode began. That may be long after the time limit."""
@@ -27,16 +36,25 @@ MESSAGES_TRIED = "messages_tried"
 """The fact that has for each entry the kinds of message that have had their turn."""
 PLACES = "places_seen"
 """The field and the fact that say how often each target came to each place."""
+INSTALLS = "installs"
+"""The field that lists the snapshots which nodes have got from their peers, each with its size."""
+FILES_AWAITED = "files awaited"
+"""One of the counts."""
+TRANSFER, LARGE_TRANSFER = "snapshot transfer", "transfer of a large state"
+LARGE_BYTES = 1 << 20
+"""A state of this size is larger than the chunks of most libraries."""
 
 _EFFECTS = {
-    **dict.fromkeys(("kill", "long outage", "two idle restarts"), "kill"),
+    **dict.fromkeys(("kill", "long outage", "two idle restarts", "replay"), "kill"),
     **dict.fromkeys(("crashes at messages", "lost replies"), "kill"),
     **dict.fromkeys(("clean stop", "restart"), "clean-stop"),
     "kill of one process": "kill-process",
     "power loss": "power",
     "long pause": "pause",
-    **dict.fromkeys(("partition", "missed writes"), "cut"),
-    "wrong clock": "clock-set",
+    **dict.fromkeys(("partition", "missed writes", TRANSFER, LARGE_TRANSFER), "cut"),
+    **dict.fromkeys(("wrong clock", "restart after a clock was ahead"), "clock-set"),
+    "restart while a member is out": "remove",
+    "old disk": "disk-old",
     "full disk": "disk-full",
     "failing disk": "disk-eio",
 }
@@ -94,6 +112,7 @@ def _outcomes(value: Mapping[str, Any], struck: Collection[str]) -> list[str]:
         has_struck = has_struck and bool(value.get("struck"))
     if fault == "maintenance":
         has_struck = all(map(value["counts"].get, _failed_maintenance(value["counts"])))
+    has_struck = has_struck and _has_its_install(fault, place, value)
     facts = [ENTRIES_BEGUN, *[ENTRIES_STRUCK] * has_struck]
     if value.get("is_cut_short") or value.get("messages_left"):
         return facts
@@ -103,6 +122,16 @@ def _outcomes(value: Mapping[str, Any], struck: Collection[str]) -> list[str]:
     may_be_void = not place or (isinstance(place, ChildPlace) and place.moment == IDLE)
     is_void = may_be_void and not value["nodes"] and not value.get("messages")
     return [*facts, ENTRIES_DONE, ENTRIES_VOID] if is_void else [*facts, ENTRIES_MISSED]
+
+
+def _has_its_install(fault: str, place: Place | None, value: Mapping[str, Any]) -> bool:
+    """Return whether an entry has seen the install of a snapshot that it is about, if any."""
+    sizes = [install["bytes"] for install in value.get(INSTALLS, ())]
+    if fault == LARGE_TRANSFER:
+        return max(sizes, default=0) >= LARGE_BYTES
+    if isinstance(place, FilePlace) and place.phase in (RECEIVING, INSTALLING):
+        return bool(sizes) and (fault != "partition" or FILES_AWAITED in value["counts"])
+    return bool(sizes) or fault != TRANSFER
 
 
 def _failed_maintenance(counts: Collection[str]) -> list[str]:

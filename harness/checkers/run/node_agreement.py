@@ -1,23 +1,34 @@
-"""Checks that all nodes of a system hold the same in the end, each by its own copy.
+"""Checks that all replicas of a system hold the same, each by its own copy.
 
-The operation ``compare`` (`workloads.node_states`) waits for that, and records the keys that still
-differ.
+Episodes compare them at every calm (`nemesis.episodes.replica_steps`), and the operation
+``compare`` does in the end (`harness.runner.node_states`). Both wait for equal nodes, and record
+the keys that still differ.
 """
 
 import reprlib
 from collections import Counter
-from collections.abc import Mapping
-from itertools import takewhile
-from typing import Any
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import pairwise, takewhile
+from typing import Any, Final, NamedTuple
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
+from harness.checkers.run.episode_facts import INSTALLS
+from harness.checkers.run.replica_past import crashes_of, gone_through
 from harness.checkers.traits import Tick, Traits
-from harness.history.operation import COMPARE, Operation
+from harness.history.operation import COMPARE, NEMESIS
+
+COMPARED: Final = "compared"
+"""The field of an episode that lists its comparisons."""
+NUDGED, NEVER_AT_REST = "is_nudged", "is_never_at_rest"
+"""Their fields for nodes that got a further write, and for those that changed to the last."""
+AGREED, REPLAYS = "replicas agreed", "replays changed nothing"
 
 _KEYS_MAX = 100
+_KEYS_NAMED = 3
 _SHOWN = 100
 """How many characters of a value are shown, around the first that differs."""
+_SECOND_NS = 1_000_000_000
 
 
 def differences(states: Mapping[str, Any]) -> dict[str, Any]:
@@ -44,47 +55,140 @@ def _table(state: Any) -> Mapping[str, Any]:
     return Counter(map(str, state)) if isinstance(state, list | set) else {"state": state}
 
 
+class _Comparison(NamedTuple):
+    """One that began at `time_ns`, or the last one, which ended then. `installers` are the nodes
+    that have installed a snapshot in its episode.
+    """
+
+    time_ns: int
+    found: Mapping[str, Any]
+    installers: Collection[str] = ()
+
+    @property
+    def nodes(self) -> Collection[str]:
+        return [*self.found["held"]]
+
+    @property
+    def has_agreed(self) -> bool:
+        """Empty nodes prove nothing, and neither does a single one."""
+        return not self.found["differing"] and self.found["keys"] > 0 and len(self.nodes) > 1
+
+
 class NodeAgreement:
     """Reports the nodes that hold something else than most do."""
 
     name = "nodes"
     traits = Traits(
+        judges_part=True,
         time_may_settle=False,
         scope="the run",
-        ticks=(Tick("all nodes held the same in the end", "{keys_compared:key}"),),
+        is_main=True,
+        ticks=(
+            Tick(
+                AGREED,
+                "{comparisons:comparison}, of {keys_compared:key} in the end",
+                caveat="{comparisons_after_a_write} only after a further write",
+            ),
+            Tick(
+                REPLAYS,
+                "{replays_compared:restart} after a crash",
+                caveat="{replays_after_installs} of a node that had installed a snapshot",
+            ),
+        ),
     )
 
+    def __init__(self, nodes: Collection[str] = ()) -> None:
+        """`nodes` are those of its store, if the system has several."""
+        self._nodes = {*nodes}
+
     def check(self, run: Run) -> Verdict:
-        """See `Checker`; facts ``nodes_compared``, ``keys_compared``."""
-        last = next(one for one in reversed(run.history) if one.f == COMPARE)
-        if last.type != "ok":
-            return untested(self.name, {}, f"the nodes were not compared: {last.error}")
-        held = last.value["held"]
-        keys = last.value["keys"] if len(held) > 1 else 0
-        facts = {"nodes_compared": len(held), "keys_compared": keys}
-        if last.value["differing"]:
-            return Verdict(valid=False, facts=facts, evidence=[self._finding(last)])
-        for node, error in last.value["silent"].items():
-            return untested(self.name, facts, f"{node} does not tell what it holds: {error}")
+        """See `Checker`; the facts of its ticks, and ``nodes_compared``."""
+        made = [*self._comparisons(run)]
+        facts = _facts(made, run)
+        for place, one in enumerate(made):
+            if one.found["differing"] and not one.found.get(NEVER_AT_REST):
+                found = self._finding(one, made[:place], run)
+                return Verdict(valid=False, facts=facts, evidence=[found])
+        for last in (one for one in reversed(run.history) if one.f == COMPARE):
+            if last.type != "ok":
+                return untested(self.name, facts, f"the nodes were not compared: {last.error}")
+            break
+        for one in made:
+            for node, error in one.found["silent"].items():
+                return untested(self.name, facts, f"{node} does not tell what it holds: {error}")
         return Verdict(valid=True, facts=facts)
 
-    def _finding(self, compared: Operation) -> dict[str, Any]:
-        held, count = compared.value["held"], compared.value["differing"]
+    def _comparisons(self, run: Run) -> Iterator[_Comparison]:
+        for one in run.history:
+            if one.f == COMPARE and one.type == "ok":
+                yield _Comparison(one.time_ns, one.value)
+            elif one.process == NEMESIS and isinstance(one.value, dict):
+                installers = [install["node"] for install in one.value.get(INSTALLS, ())]
+                for found in one.value.get(COMPARED, ()):
+                    if not self._nodes or self._nodes & {*found["held"], *found["silent"]}:
+                        yield _Comparison(found["at_ns"], found, installers)
+
+    def _finding(
+        self, compared: _Comparison, earlier: Sequence[_Comparison], run: Run
+    ) -> dict[str, Any]:
+        held, count = compared.found["held"], compared.found["differing"]
         usual = max(held, key=lambda node: [*held.values()].count(held[node]))
         same = [node for node in held if held[node] == held[usual]]
-        others = [node for node in held if node not in same]
-        odd, most = held[others[0]], held[usual]
-        key = next(key for key in (*odd, *most) if odd.get(key) != most.get(key))
-        outvoted = len(same) > len(others) == 1
-        who = f"{others[0]} differs from {', '.join(same)}" if outvoted else "the nodes differ"
-        values = odd.get(key, "missing"), most.get(key, "missing")
-        equal = [*takewhile(bool, map(str.__eq__, *values))]
-        start = max(0, len(equal) - _SHOWN // 2)
-        one, other = (("..." if start else "") + value[start : start + _SHOWN] for value in values)
+        odd, *others = [node for node in held if node not in same]
+        is_outvoted = len(same) > 1 and not others
+        who = f"{odd} differs from {', '.join(same)}" if is_outvoted else "the nodes differ"
+        when = "in the end"
+        if "waited_ns" in compared.found:
+            when = f"after {compared.found['waited_ns'] / _SECOND_NS:.0f} s without writes"
         what = (
-            f"{who} in the end, in {count:,} of {compared.value['keys']:,} keys: "
-            f"{reprlib.repr(key)} is "
-            f"{one} on {others[0]} and {other} on {usual}"
+            f"{who} {when}, in {count:,} of {compared.found['keys']:,} keys: "
+            f"{_first_keys(held, odd, usual)}"
         )
-        node = others[0] if outvoted else ""
-        return finding(self.name, "replicas-agree", what, node=node, time_ns=compared.time_ns)
+        agreed = [one.time_ns for one in earlier if one.has_agreed and odd in one.nodes]
+        past = gone_through(odd, max(agreed, default=0), compared.time_ns, run)
+        past += ["the install of a snapshot"] * (odd in compared.installers)
+        since = f"it last agreed at {agreed[-1] / _SECOND_NS:.1f} s" if agreed else "the start"
+        return finding(
+            self.name,
+            "replicas-agree",
+            what,
+            node=odd if is_outvoted else "",
+            time_ns=compared.time_ns,
+            circumstances=f"since {since}, {odd} has had {', '.join(past) or 'no fault'}",
+        )
+
+
+def _first_keys(held: Mapping[str, Mapping[str, str]], odd: str, usual: str) -> str:
+    """Return what two nodes have under the first key in which they differ, and the next keys."""
+    keys = dict.fromkeys([*held[odd], *held[usual]])
+    key, *more = [key for key in keys if held[odd].get(key) != held[usual].get(key)]
+    values = held[odd].get(key, "missing"), held[usual].get(key, "missing")
+    equal = [*takewhile(bool, map(str.__eq__, *values))]
+    start = max(0, len(equal) - _SHOWN // 2)
+    one, other = (("..." if start else "") + value[start : start + _SHOWN] for value in values)
+    named = ", ".join(map(reprlib.repr, more[:_KEYS_NAMED]))
+    words = f"{reprlib.repr(key)} is {one} on {odd} and {other} on {usual}"
+    return f"{words}; the next are {named}" if more else words
+
+
+def _facts(made: Sequence[_Comparison], run: Run) -> dict[str, int]:
+    agreed = [one for one in made if one.has_agreed]
+    facts = {
+        "nodes_compared": len(made[-1].nodes) if made else 0,
+        "keys_compared": made[-1].found["keys"] if made and len(made[-1].nodes) > 1 else 0,
+        "comparisons": len(agreed),
+        "comparisons_after_a_write": sum(bool(one.found.get(NUDGED)) for one in agreed),
+        "comparisons_never_at_rest": sum(bool(one.found.get(NEVER_AT_REST)) for one in made),
+        "replays_compared": 0,
+        "replays_after_installs": 0,
+    }
+    crashes = crashes_of(run) if agreed else []
+    for before, now in pairwise([_Comparison(0, {}), *agreed]):
+        crashed = Counter(node for at_ns, node in crashes if before.time_ns < at_ns <= now.time_ns)
+        # If all have crashed, all may have made the same mistake.
+        if any(node not in crashed for node in now.nodes):
+            facts["replays_compared"] += sum(crashed[node] for node in now.nodes)
+            is_same_episode = before.installers is now.installers
+            installers = now.installers if is_same_episode else before.installers
+            facts["replays_after_installs"] += sum(crashed[node] for node in installers)
+    return facts

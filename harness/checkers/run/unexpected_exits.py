@@ -69,6 +69,8 @@ class UnexpectedExits:
                 corrupt[node] = corrupt.get(node, False) or event.point == ROW_CORRUPT
             elif isinstance(event, Started):
                 corrupt[node] = corrupt.get(node, False) and not event.restored
+                if not event.group:  # a disk may be healed while its node is down
+                    was_broken[node] = broken.get(node, False)
             elif isinstance(event, Stopped):
                 injected = _INJECTED in event.message or (
                     corrupt.get(node, False) and _CORRUPT_ROW in event.message

@@ -1,0 +1,52 @@
+"""What one replica has gone through, for a finding about it."""
+
+import re
+from itertools import groupby
+from typing import Final
+
+from cluster.trace import Event, Fault, Repaired, Stopped
+from harness.checkers.checker import Run
+from harness.checkers.disk_faults import OLD_DISK, is_disk_fault
+from harness.checkers.trace_views import rare_events
+
+_STOPS: Final = {
+    "kill": "a kill",
+    "power": "a power loss",
+    "stop": "a clean stop",
+    "error": "an exit",
+}
+_FAULTS: Final = {
+    "cut": "a partition",
+    "degrade": "bad links",
+    "pause": "a pause",
+    "clock-set": "a wrong clock",
+    "kill-process": "a kill of one process",
+    "remove": "its removal",
+    "disk-slow": "a slow disk",
+    OLD_DISK: "an old disk",
+}
+_NAMED_MAX: Final = 8
+
+
+def crashes_of(run: Run) -> list[tuple[int, str]]:
+    """Return the time and the node of each kill and power loss."""
+    stops = (one for one in rare_events(run.trace) if isinstance(one, Stopped))
+    return [(one.at_ns, one.node) for one in stops if one.cause in ("kill", "power")]
+
+
+def gone_through(node: str, since_ns: int, until_ns: int, run: Run) -> list[str]:
+    """Return in words and in order what has struck `node` in this time; of many, the last."""
+    events = (one for one in rare_events(run.trace) if since_ns < one.at_ns <= until_ns)
+    past = [words for words, _ in groupby(filter(None, (_words(one, node) for one in events)))]
+    if len(past) > _NAMED_MAX:
+        return [f"{len(past) - _NAMED_MAX + 1} earlier faults", *past[1 - _NAMED_MAX :]]
+    return past
+
+
+def _words(event: Event, node: str) -> str:
+    if isinstance(event, Fault) and node in re.split("[ >]", event.target):
+        return _FAULTS.get(event.action) or ("a failing disk" if is_disk_fault(event) else "")
+    if isinstance(event, Stopped) and event.node == node and event.cause in _STOPS:
+        is_at_a_place = event.cause in ("kill", "power") and event.message
+        return f"{_STOPS[event.cause]} {event.message}" if is_at_a_place else _STOPS[event.cause]
+    return "a repair" if isinstance(event, Repaired) and event.node == node else ""

@@ -1,0 +1,91 @@
+"""Ask each node of a system what it holds, by the method `local_state` of its client."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from typing import TYPE_CHECKING, Any, Final, cast
+
+from cluster.requests import BAD_REPLY, Reply
+from cluster.worlds.world import World
+from harness.checkers.run.node_agreement import differences
+from harness.checkers.run.rejoin import broken_at
+from harness.generator import SECOND_NS
+from harness.runner.client import WrongAnswer
+
+if TYPE_CHECKING:
+    from cluster.worlds.system.connection import SystemConnection
+
+AGAIN_NS: Final = SECOND_NS // 5
+
+Connections = Mapping[str, "SystemConnection"]
+
+
+def client_nodes(world: World) -> Sequence[str]:
+    """Return the nodes to which clients go: not those of a service without a client."""
+    return getattr(world, "client_nodes", world.nodes)
+
+
+def given_up(world: World) -> list[str]:
+    """Return the nodes for which the run waits no more; the checker ``rejoin`` judges that."""
+    is_given_up = getattr(world, "is_given_up", None)
+    return [node for node in world.nodes if is_given_up and is_given_up(node)]
+
+
+@contextmanager
+def connected(world: World, nodes: Sequence[str]) -> Iterator[Connections]:
+    """Connect to `nodes`, but for those whose disks were broken or that were given up."""
+    left_out = [*broken_at(world.trace()), *given_up(world)]
+    with ExitStack() as stack:
+        yield {
+            node: cast("SystemConnection", stack.enter_context(closing(world.connect(node))))
+            for node in nodes
+            if node not in left_out
+        }
+
+
+async def write_last(connections: Connections, limit_ns: int) -> bool:
+    """Write a key of no workload: some nodes learn only from the next write what is committed."""
+    for connection in connections.values():
+        return (await connection.invoke("write", ("last", 1), limit_ns)).status == "ok"
+    return True
+
+
+async def states_at_once(connections: Connections, limit_ns: int) -> dict[str, Reply]:
+    """Ask all nodes at the same time, so that work in the background changes little in between."""
+    asked = [one.invoke("local_state", (), limit_ns) for one in connections.values()]
+    return dict(zip(connections, await asyncio.gather(*asked), strict=True))
+
+
+def comparison(replies: Mapping[str, Reply]) -> dict[str, Any]:
+    """Return the `differences`, and the errors of the nodes that were ``silent``. A node that
+    answers None is left out.
+    """
+    silent = {node: one.message for node, one in replies.items() if one.status != "ok"}
+    told = {node: one.value for node, one in replies.items() if node not in silent}
+    found = differences({node: state for node, state in told.items() if state is not None})
+    return {**found, "silent": silent}
+
+
+async def compare_nodes(world: World, limit_ns: int, *, writes: bool) -> dict[str, Any]:
+    """After the load, ask until all nodes answer and agree, at most for `limit_ns`; return the last
+    `comparison`. With `writes` a write comes first.
+    """
+    end_ns = world.now_ns() + limit_ns
+    with connected(world, client_nodes(world)) as connections:
+        while True:
+            is_last = world.now_ns() >= end_ns
+            if writes and not is_last:
+                writes = not await write_last(connections, limit_ns)
+            replies = {
+                node: await connection.invoke("local_state", (), limit_ns)
+                for node, connection in connections.items()
+            }
+            for reply in replies.values():
+                if reply.code == BAD_REPLY:
+                    raise WrongAnswer(reply.message)
+            found = comparison(replies)
+            if is_last or not (found["silent"] or found["differing"]):
+                return found
+            await world.sleep(AGAIN_NS)

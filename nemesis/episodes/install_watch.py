@@ -1,0 +1,149 @@
+"""Observe whether a node that was away has come back by a snapshot, and in which steps."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from fnmatch import fnmatchcase
+from typing import Any, Final, cast
+
+import msgspec
+
+from cluster.ledger import LedgerRecord, legible
+from cluster.node_names import OWN, service_of
+from cluster.worlds.disks.file_kinds import is_of_kind, kind_of_path
+from cluster.worlds.run_settings import rules_of
+from cluster.worlds.world import Programs
+from harness.checkers.run.episode_facts import FILES_AWAITED, INSTALLS
+from harness.generator import SECOND_NS
+from harness.list_entries import INSTALLING, RECEIVING, FilePlace
+from nemesis.episodes import installs
+from nemesis.episodes.course import Course
+from nemesis.episodes.faults import Faults
+from nemesis.episodes.place_watch import PlaceWatch, file_places
+from nemesis.episodes.replica_steps import ReplicaSteps
+from nemesis.episodes.waits import REACTION_NS, wait_until
+
+TRANSFER_NS: Final = 5 * SECOND_NS
+"""How long a step waits for a sign of a transfer."""
+_POLL_NS: Final = SECOND_NS // 200
+
+
+class _Absence(msgspec.Struct):
+    """The positions in the ledgers of all members when a node has `left`, and when it came `back`;
+    the size of its log when it left; and its `records` while it caught up with writes held.
+    """
+
+    left: dict[str, int]
+    back: dict[str, int]
+    log_start: int
+    records: Sequence[LedgerRecord] = ()
+
+
+class InstallWatch:
+    """Has the verbs ``await-install`` and ``await-file``.
+
+    If the system has `snapshot_received`, only that counts. Otherwise the node's files do, but only
+    a comparison with its peers shows that it has had the time to catch up.
+    """
+
+    def __init__(
+        self, faults: Faults, course: Course, replicas: ReplicaSteps, places: PlaceWatch
+    ) -> None:
+        self._faults, self._course, self._replicas, self._places = faults, course, replicas, places
+        self._world = cast("Programs", faults.world)
+        self._is_on = rules_of(faults.world).compares_at_calm
+        self._hint = cast("Any", faults.world).system.snapshot_received if self._is_on else ""
+        self._has_ledgers = "disk-ledger" in faults.world.capabilities
+        self._absences: dict[str, _Absence] = {}
+
+    def before_step(self) -> None:
+        """Note who is away. The step that follows may bring a node back."""
+        for node in filter(self._may_see, self._faults.out):
+            members = self._faults.members if self._has_ledgers else ()
+            now = {one: self._world.disk_position(one) for one in members}
+            absence = _Absence(now, now, self._world.log_end(node))
+            self._absences.setdefault(node, absence).back = now
+
+    def _may_see(self, node: str) -> bool:
+        if self._hint:
+            return service_of(node) == OWN
+        return self._is_on and self._has_ledgers and self._replicas.compares(node)
+
+    async def await_install(self, nodes: Sequence[str]) -> None:
+        """Wait until the nodes have caught up. What they do meanwhile are the steps of an install,
+        if there turns out to be one.
+        """
+        world = self._faults.world
+        for node in [node for node in nodes if node in self._absences]:
+            if self._replicas.compares(node):
+                await self._replicas.await_agreement()
+            elif await wait_until(world, lambda node=node: self._is_hinted(node), TRANSFER_NS):
+                await world.sleep(REACTION_NS)
+            self._absences[node].records = self._records(node, self._absences[node].back)
+
+    async def await_file(self, nodes: Sequence[str], pattern: str) -> None:
+        """Wait until one of the nodes creates a file that matches."""
+        positions = {node: self._world.disk_position(node) for node in nodes}
+
+        def is_created() -> bool:
+            for node in nodes:
+                for record in self._records(node, positions):
+                    positions[node] = record.sequence
+                    if record.operation == "create" and _matches(record.path, pattern):
+                        self._course.saw(f"{node} creates {legible(record.path)}", FILES_AWAITED)
+                        return True
+            return False
+
+        await wait_until(self._faults.world, is_created, TRANSFER_NS, _POLL_NS)
+
+    def all_have_caught_up(self) -> None:
+        """Record the installs since the last calm."""
+        for node, absence in self._absences.items():
+            own = self._records(node, absence.left)
+            peers = [self._peer(one, absence) for one in absence.left if one != node]
+            if self._is_hinted(node) if self._hint else installs.has_skipped_the_log(own, peers):
+                log = installs.log_of(peers)
+                snapshot = installs.largest_new_file(own, log)
+                install = {"node": node, "bytes": snapshot.bytes if snapshot else 0}
+                self._course.done.setdefault(INSTALLS, []).append(install)
+                self._course.saw(f"{node} has installed a snapshot", "snapshots installed")
+                self._places.add(node, _steps_of_install(absence.records, log))
+        self._absences.clear()
+
+    def _is_hinted(self, node: str) -> bool:
+        absence = self._absences[node]
+        created = (one for one in self._records(node, absence.left) if one.operation == "create")
+        line, _ = self._world.find_log_line(node, absence.log_start, self._hint)
+        return bool(line) or any(re.search(self._hint, legible(one.path)) for one in created)
+
+    def _records(self, node: str, since: dict[str, int]) -> list[LedgerRecord]:
+        return self._world.disk_records(node, since[node]) if node in since else []
+
+    def _peer(self, node: str, absence: _Absence) -> installs.Peer:
+        records, back = self._records(node, absence.left), absence.back.get(node, 0)
+        meanwhile = [one for one in records if one.sequence <= back]
+        return installs.Peer(meanwhile, records[len(meanwhile) :])
+
+
+def _matches(path: str, pattern: str) -> bool:
+    return is_of_kind(path, pattern) or fnmatchcase(legible(path), pattern)
+
+
+def _steps_of_install(records: Sequence[LedgerRecord], log: str | None) -> Counter[FilePlace]:
+    """Return the places from the creation of the snapshot on.
+
+    An entry strikes a place the first time that the node comes to it. So those are left out that
+    it also comes to before, or with any entry of its log.
+    """
+    snapshot = installs.largest_new_file(records, log)
+    if snapshot is None:
+        return Counter()
+    first = snapshot.index_of_record
+    earlier = file_places(records[:first], INSTALLING)
+    steps = Counter([FilePlace("create", kind_of_path(records[first].path), RECEIVING)])
+    for place, count in file_places(records[first + 1 :], INSTALLING).items():
+        if place not in earlier and (place.files != log or place.operation == "rename"):
+            steps[place] = count
+    return steps

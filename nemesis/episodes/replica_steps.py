@@ -1,0 +1,104 @@
+"""Compare the replicas of a store during an episode, before a later fault can cure them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, cast
+
+from cluster.requests import BAD_REPLY, Reply, ok
+from cluster.worlds.run_settings import settings_of
+from cluster.worlds.run_signals import signals_of
+from harness.checkers.run.node_agreement import COMPARED, NEVER_AT_REST, NUDGED
+from harness.generator import SECOND_NS
+from harness.runner.node_states import (
+    AGAIN_NS,
+    Connections,
+    comparison,
+    connected,
+    states_at_once,
+    write_last,
+)
+from nemesis.episodes.course import Course
+from nemesis.episodes.faults import Faults
+from nemesis.episodes.waits import POLL_NS, Clients, wait_until
+from nemesis.ready import AwaitedNodes
+
+NUDGE_NS: Final = 3 * SECOND_NS
+"""Nodes that have differed for so long get one more write, see `write_last`."""
+
+
+class ReplicaSteps:
+    """Has the verb ``await-agreement``."""
+
+    def __init__(self, faults: Faults, clients: Clients, course: Course) -> None:
+        self._world, self._faults, self._clients = faults.world, faults, clients
+        self._course = course
+        self._settings, self._signals = settings_of(self._world), signals_of(self._world)
+        self._stores = [*self._settings.replicas]
+        """The nodes of each store. One that cannot be judged is not waited for a second time."""
+
+    def compares(self, node: str) -> bool:
+        """Return whether `node` is compared with its peers."""
+        return any(node in nodes for nodes in self._stores)
+
+    async def await_agreement(self) -> None:
+        """Hold the writes, and wait until the replicas that no fault keeps out are equal."""
+        if self._stores:
+            await self._faults.hold_writes()
+        for store in [*self._stores]:
+            nodes = [one for one in store if one not in self._faults.out]
+            with connected(self._world, [*filter(self._world.running, nodes)]) as connections:
+                found = await self._polled(connections) if len(connections) > 1 else None
+            if found is not None:
+                self._record(store, found)
+
+    def _record(self, store: Sequence[str], found: Mapping[str, Any]) -> None:
+        self._course.done.setdefault(COMPARED, []).append(found)
+        if found["differing"] and not found.get(NEVER_AT_REST):
+            self._course.saw("the replicas differ, so no further fault begins")
+            self._course.done["is_overdue"] = self._signals.replicas_differ = True
+        elif found["differing"] or found["silent"]:
+            self._course.saw("the replicas cannot be compared")
+            self._stores.remove(tuple(store))
+        else:
+            self._course.saw(f"{', '.join(found['held'])} agree")
+
+    async def _polled(self, connections: Connections) -> dict[str, Any] | None:
+        """Return the last comparison; None if the run has failed for another reason meanwhile."""
+        world, waiting = self._world, cast("AwaitedNodes", self._world)
+        began_ns = waiting.awaited_since_ns = world.now_ns()
+        limit_ns, pause_ns, is_nudged = self._settings.agree_ns, POLL_NS, False
+        replies: dict[str, Reply] = {}
+        while not self._signals.has_failed:
+            late_ns = world.now_ns() - began_ns - limit_ns
+            before, replies = replies, await states_at_once(connections, limit_ns)
+            found = comparison({node: _as_state(one) for node, one in replies.items()})
+            found |= {"at_ns": began_ns, "waited_ns": world.now_ns() - began_ns}
+            is_over = late_ns >= 0 and late_ns >= waiting.grace_ns(limit_ns)
+            if is_over or not (found["differing"] or found["silent"]):
+                # A replica that is stuck or wrong stands still, whatever the others do.
+                all_change = all(replies[node] != before.get(node) for node in replies)
+                waiting.awaited = {}
+                return {**found, NUDGED: is_nudged, NEVER_AT_REST: is_over and all_change}
+            waiting.awaited = {", ".join(connections): "they do not hold the same"}
+            if not is_nudged and found["waited_ns"] >= min(NUDGE_NS, limit_ns // 2):
+                is_nudged = await self._nudge(connections)
+            await world.sleep(pause_ns)
+            pause_ns = min(2 * pause_ns, AGAIN_NS)
+        waiting.awaited = {}
+        return None
+
+    async def _nudge(self, connections: Connections) -> bool:
+        """Make a write. One of the load might overwrite what differs, so it is the last resort."""
+        if self._settings.may_write_keys:
+            return await write_last(connections, NUDGE_NS)
+        self._clients.count_from(self._world.now_ns())
+        await self._faults.release()
+        await wait_until(self._world, lambda: self._clients.writes, NUDGE_NS)
+        await self._faults.hold_writes()
+        return True
+
+
+def _as_state(reply: Reply) -> Reply:
+    """An answer that nobody wrote is a state like no other."""
+    return ok(reply.message) if reply.code == BAD_REPLY else reply

@@ -1,0 +1,78 @@
+"""Start a node on an older copy of its disk."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Final, cast
+
+from cluster.systems.system import REFUSE
+from cluster.worlds.run_signals import signals_of
+from cluster.worlds.world import FileDamage
+from harness.generator import SECOND_NS
+from harness.runner.timeouts import recovery_limits
+from nemesis.episodes.course import Course
+from nemesis.episodes.faults import Faults
+from nemesis.episodes.waits import wait_until
+
+WRITES: Final = "20"
+OWN_WRITES_NS: Final = SECOND_NS
+"""After its start a node gets so long for what it writes by itself, such as its registration."""
+HELD_NS: Final = 3 * SECOND_NS
+"""For so long no client writes while a node should refuse. What it acknowledges on the old disk is
+gone when it gets its current one back.
+"""
+
+
+class RollbackSteps:
+    """Has the verb ``roll-back``. It is one step, since a part of it would be no rollback."""
+
+    def __init__(
+        self,
+        faults: Faults,
+        course: Course,
+        await_calm: Callable[[], Awaitable[None]],
+        await_writes: Callable[[str], Awaitable[bool]],
+    ) -> None:
+        self._faults, self._course = faults, course
+        self._await_calm, self._await_writes = await_calm, await_writes
+        self._world = cast("Any", faults.world)
+
+    async def roll_back(self, nodes: Sequence[str]) -> None:
+        """Copy the disk of the first node, let it go on, and start it on that copy."""
+        faults, world, node = self._faults, self._world, nodes[0]
+        await faults.kill([node])
+        await world.damage(node, FileDamage(kind="keep"))
+        await self._await_calm()
+        await world.sleep(OWN_WRITES_NS)
+        if self._course.is_stuck() or not await self._await_writes(WRITES):
+            return
+        await faults.kill([node])
+        await self._await_writes(WRITES)  # so the others have all that this node had
+        await world.damage(node, FileDamage(kind="stale"))
+        self._course.saw(f"{node} has its old disk", "rollbacks")
+        if world.system.on_old_disk == REFUSE:
+            await self._await_refusal(node)
+        elif not world.system.on_old_disk:
+            faults.damaged.append(node)
+        await self._await_calm()
+
+    async def _await_refusal(self, node: str) -> None:
+        faults, world, signals = self._faults, self._world, signals_of(self._world)
+        limit_ns = recovery_limits(world.system, world.first_start_ns).rejoin_ns
+
+        def is_over() -> bool:
+            return not world.running(node) or signals.has_failed
+
+        await faults.hold_writes()
+        await faults.restore([node])
+        world.keep_down(node)
+        await wait_until(world, is_over, min(HELD_NS, limit_ns))
+        await faults.release()
+        await wait_until(world, is_over, limit_ns - min(HELD_NS, limit_ns))
+        if world.running(node):
+            self._course.saw(f"{node} goes on, so no further fault begins")
+            self._course.done["is_overdue"] = True
+        else:
+            self._course.saw(f"{node} has ended, and gets its current disk back")
+            await faults.kill([node])
+        await world.end_rollback(node)
