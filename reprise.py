@@ -1,7 +1,7 @@
 """The public API of Reprise: ``import reprise``. Every other module is internal and may change.
 
 * Systems: `System`, `Service`, `Node`, `Fail`, `Missing`, `BadReply`, `decoding`, and the clients
-  `HttpClient`, `MySQLClient`, `PostgreSQLClient`, `RedisClient`.
+  `HttpClient`, `MySQLClient`, `PostgreSQLClient`, `RedisClient`, `redis_client_with`.
 * Runs: `run`, `search`, `replay`, `shrink`, `Result`, `Answer`, `load`, `load_nights`, `check`,
   `load_history`, `Operation`, `HarnessError`, `find_project`.
 * Crash states of any program: `explore`.
@@ -24,6 +24,7 @@ _PLACES = {
     "MySQLClient": "cluster.systems.mariadb:Client",
     "PostgreSQLClient": "cluster.systems.postgresql:Client",
     "RedisClient": "cluster.systems.redis:Client",
+    "redis_client_with": "cluster.systems.redis_commands",
     "BadReply": "cluster.systems.replies",
     "decoding": "cluster.systems.replies",
     "Fail": "cluster.systems.system",

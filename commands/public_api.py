@@ -8,6 +8,7 @@ from cluster.systems.http_client import HttpClient
 from cluster.systems.mariadb import Client as MySQLClient
 from cluster.systems.postgresql import Client as PostgreSQLClient
 from cluster.systems.redis import Client as RedisClient
+from cluster.systems.redis_commands import redis_client_with
 from cluster.systems.replies import BadReply, decoding
 from cluster.systems.system import Fail, Missing, Node, Service, System
 from cluster.worlds.world import LinkFault, World
@@ -115,6 +116,7 @@ __all__ = [
     "operation",
     "phases",
     "read",
+    "redis_client_with",
     "repeat",
     "replay",
     "result_of",

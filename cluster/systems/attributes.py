@@ -98,6 +98,7 @@ _KEYS: Mapping[str, Rule] = {
     "client": _COMMAND,
     "protocol": _TEXT,
     "login": _TEXTS,
+    "redis_commands": (is_command, 'a list of texts, such as ["SADD", "SMEMBERS"]'),
     "environment": _TEXTS,
     **dict.fromkeys(
         ("prepare", "setup", "ready", "after_start", "repair", "remove_member", "add_member"),

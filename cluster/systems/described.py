@@ -31,6 +31,7 @@ from cluster.systems.dependency import dependency
 from cluster.systems.placeholders import filled, unknown_placeholders
 from cluster.systems.protocols import PROTOCOLS
 from cluster.systems.protocols.protocol import Protocol
+from cluster.systems.protocols.redis import with_commands
 from cluster.systems.protocols.server import Server
 from cluster.systems.system import Node, Service, System
 from cluster.systems.weaknesses import OF_ANY_SERVICE
@@ -49,6 +50,7 @@ class ServiceDescription(msgspec.Struct, frozen=True, kw_only=True, forbid_unkno
     command: list[str]
     protocol: str = ""
     login: dict[str, str] = {}
+    redis_commands: list[str] = []
     client: list[str] = []
     nodes: int = 1
     port: int = 0
@@ -357,6 +359,7 @@ def fields_of(found: ServiceDescription, here: Path, protocol: Protocol | None) 
     """Return the attributes and methods that systems and services have alike. Raises ValueError."""
     if not all(_commands(found)):
         raise ValueError("a command is empty")
+    protocol = with_commands(protocol, found.redis_commands)
     fields: dict[str, Any] = {
         **(_fields_of_protocol(protocol) if protocol else {}),
         "stated_protocol": protocol,

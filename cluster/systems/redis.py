@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Any
 
-from cluster.systems.redis_client import ErrorReply, KeyValueClient
+from cluster.systems.redis_client import ErrorReply, KeyValueClient, numbers_in
 from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
@@ -92,7 +92,7 @@ class Client(KeyValueClient):
     async def elements(self) -> list[int]:
         """Return the set."""
         with decoding(await self.ask("SMEMBERS", self._prefixed("elements"))) as elements:
-            return _numbers(elements)
+            return numbers_in(elements)
 
     async def increment(self, amount: int) -> None:
         """Increase the counter."""
@@ -129,12 +129,6 @@ class Client(KeyValueClient):
             raise ErrorReply("the transaction was aborted")
         with decoding(replies):
             return [
-                [f, key, _numbers(reply) if f == "r" else value]
+                [f, key, numbers_in(reply) if f == "r" else value]
                 for (f, key, value), reply in zip(operations, replies, strict=True)
             ]
-
-
-def _numbers(reply: Any) -> list[int]:
-    if not isinstance(reply, list):  # the bytes of a string would pass for numbers
-        raise TypeError("it is no array")
-    return [int(one) for one in reply]

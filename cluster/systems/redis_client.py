@@ -29,6 +29,10 @@ class ErrorReply(RuntimeError):
     """
 
 
+class CommandRefused(Exception):
+    """A server does not have a command that its description names."""
+
+
 class KeyValueClient:
     """A connection to one server. Values are kept as JSON."""
 
@@ -139,6 +143,13 @@ class KeyValueClient:
             return await self._reply()
         except (Fail, ErrorReply) as failure:
             return failure
+
+
+def numbers_in(reply: Any) -> list[int]:
+    """Return the numbers of an array. Call it inside `decoding`."""
+    if not isinstance(reply, list):  # the bytes of a string would pass for numbers
+        raise TypeError("it is no array")
+    return [int(one) for one in reply]
 
 
 def _encoded(words: Sequence[Any]) -> bytes:

@@ -19,7 +19,7 @@ from cluster.systems.protocols.protocol import LOGIN
 KEEP_VARIABLES = "keep_variables"
 AS_IN_TOML = (
     *("protocol", "client", "port", "ready", "setup", "after_start", "repair"),
-    *("faults", "may_exit", "log_errors", "assertions"),
+    *("faults", "may_exit", "log_errors", "assertions", "redis_commands"),
 )
 """The keys of a service that mean the same as in a system's TOML file."""
 _OF_SERVICES = {

@@ -5,13 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from contextlib import aclosing
+from dataclasses import dataclass, replace
 from typing import Final
 
 from cluster.systems import redis
 from cluster.systems.protocols.ports import PortSettings, port_in
-from cluster.systems.protocols.protocol import ConnectsLater
+from cluster.systems.protocols.protocol import ConnectsLater, Protocol
 from cluster.systems.protocols.server import Server, split
 from cluster.systems.redis_client import KeyValueClient
+from cluster.systems.redis_commands import KEY, redis_client_with
 from cluster.systems.system import Node
 from cluster.weakness import Weakness
 
@@ -23,6 +25,7 @@ sh -c '{redis.REPAIR}' "$(command -v valkey-check-aof || echo redis-check-aof)" 
 """
 
 
+@dataclass(frozen=True)
 class Redis(ConnectsLater):
     """Another program than Redis or Valkey needs only ``PING``, ``GET`` and ``SET``."""
 
@@ -31,6 +34,9 @@ class Redis(ConnectsLater):
     port_settings = PortSettings(
         _PROGRAM, ("--port",), (), ("REDIS_PORT_NUMBER", "VALKEY_PORT_NUMBER")
     )
+
+    named_client: type[KeyValueClient] | None = None
+    """The client for the commands that the file names, if it names any."""
 
     @classmethod
     def login_of(cls, server: Server) -> dict[str, str]:
@@ -53,10 +59,15 @@ class Redis(ConnectsLater):
         return super().is_original or (bool(is_usual) and not self.only_client)
 
     def unconnected(self, node: Node) -> KeyValueClient:
-        kind = redis.Client if self.is_original else KeyValueClient
+        kind = self.named_client or (redis.Client if self.is_original else KeyValueClient)
         client = kind(node, value_bytes=self.value_bytes, login=self.login_at(node))
         client.name_prefix = self.prefix
         return client
+
+    async def setup(self, nodes: Sequence[Node]) -> None:
+        """Try the named commands at every node, since only one may take writes."""
+        for node in nodes:
+            await self.create(node)
 
     async def term(self, node: Node) -> int:
         """A primary that was replaced has lost its replicas."""
@@ -100,6 +111,18 @@ class Redis(ConnectsLater):
             return has_log if name == "appendonly" else ""
         defaults = {"appendonly": "no", "appendfsync": "everysec"}
         return defaults[name] if _shows_all_settings(server) else ""
+
+
+def with_commands(protocol: Protocol | None, commands: Sequence[str]) -> Protocol | None:
+    """Return `protocol` for a server with these further `commands`. Raises ValueError."""
+    if not commands:
+        return protocol
+    if not isinstance(protocol, Redis):
+        raise ValueError(f"{KEY}: this key needs the protocol redis; remove it")  # noqa: TRY004 - the user's mistake
+    kind = redis_client_with(commands)
+    if protocol.is_original:  # it keeps its maintenance
+        kind = type("Client", (kind,), {"rewrite_log": redis.Client.rewrite_log})
+    return replace(protocol, named_client=kind)
 
 
 def _arguments(server: Server) -> list[str] | None:

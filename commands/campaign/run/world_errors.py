@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 from cluster.command_name import IN_CONTROL_CONTAINER
 from cluster.systems.missing_library import installing_here
+from cluster.systems.redis_client import CommandRefused
 from cluster.worlds.errors import HostUnfit, WorldFailed, WorldMissing, WorldUnavailable
 from cluster.worlds.platforms import CONTROL_INSTEAD
 from harness.errors import RunFailed, UserMistake
@@ -42,5 +43,7 @@ def world_errors(prefix: str = "") -> Iterator[None]:
         remedy = f"{BEFORE_REMEDY}{remedies}" if remedies else ""
         mistake = WorldRefused if isinstance(missing, WorldUnavailable) else UserMistake
         raise mistake(f"{prefix}{missing}{remedy}") from None
+    except CommandRefused as refusal:
+        raise UserMistake(str(refusal)) from None
     except WorldFailed as failure:
         raise RunFailed(str(failure)) from failure

@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from cluster.effects import EFFECTS
+from cluster.systems.redis_client import CommandRefused
 from cluster.trace import Event
 from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.programs import noted_commands
@@ -111,7 +112,7 @@ def observe(
             world.run(main())
         except OutOfTime:
             is_cut_off = True
-        except SystemMistake as mistake:
+        except (SystemMistake, CommandRefused) as mistake:
             folder.began = False  # a system that is refused has no run
             raise SystemFailed(f"{scenario.system}: {mistake}") from None
     return Observed(
