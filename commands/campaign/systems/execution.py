@@ -54,6 +54,7 @@ from commands.campaign.systems.known_client import known_methods
 from commands.campaign.systems.observation import Beside, Observed, observe
 from commands.campaign.systems.options import name_rule, system_with_options
 from commands.campaign.systems.plan import SystemPlan, all_methods, plan_system
+from commands.campaign.systems.possible_triggers import check_triggers
 from commands.campaign.systems.real_world import real_world
 from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.services import check_services
@@ -103,6 +104,7 @@ def check_system(scenario: Scenario, kind: type[System] | None = None) -> Resolv
         raise UserMistake(
             f"{name_of(kind)} has no port: set the attribute port, where clients connect"
         )
+    check_triggers(scenario, kind)
     if scenario.nodes > 1 and kind.leader is System.leader and _needs_leader(scenario):
         raise UserMistake(
             "the faults wait for a leader or aim at one, "
