@@ -10,10 +10,11 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from cluster.node_names import OWN
+from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE
 from cluster.systems.dependency import Dependency
 from cluster.systems.placeholders import NAMES
 from cluster.systems.services import names_a_service, services_of
-from cluster.systems.system import CATCH_UP, REFUSE, Service, System
+from cluster.systems.system import Service, System
 
 NODES_MAX = 99
 PORT_MAX = 65_535
@@ -72,7 +73,10 @@ _ATTRIBUTES: Mapping[str, Rule] = {
     ),
     "maintenance": (_list_of(lambda one: isinstance(one, str)), "a list of methods of the client"),
     **dict.fromkeys(_PATTERNS, (lambda value: isinstance(value, str), "a regular expression")),
-    "on_old_disk": (lambda value: value in ("", REFUSE, CATCH_UP), f'"{REFUSE}" or "{CATCH_UP}"'),
+    "on_old_disk": (
+        lambda value: value in ("", MUST_REFUSE, MUST_CATCH_UP),
+        f'"{MUST_REFUSE}" or "{MUST_CATCH_UP}"',
+    ),
     "shares_data": (_list_of(lambda one: isinstance(one, str)), "a list of workloads"),
     "keep_variables": (_list_of(lambda one: isinstance(one, str)), "a list of names"),
     "workloads": (_list_of(_is_text), "a list of files"),
@@ -135,8 +139,10 @@ def check_values(values: Mapping[str, Any]) -> None:
         except (re.error, RecursionError, OverflowError) as error:
             shown = reprlib.repr(pattern)
             raise ValueError(f"{name}: {shown} is no regular expression: {error}") from None
-    if values.get("old_disk_message") and values.get("on_old_disk") != REFUSE:
-        raise ValueError(f'old_disk_message: it has no effect without on_old_disk = "{REFUSE}"')
+    if values.get("old_disk_message") and values.get("on_old_disk") != MUST_REFUSE:
+        raise ValueError(
+            f'old_disk_message: it has no effect without on_old_disk = "{MUST_REFUSE}"'
+        )
 
 
 def check_service_name(name: object, options: Collection[str]) -> None:

@@ -17,9 +17,6 @@ from cluster.node_names import service_of
 from cluster.systems.log_errors import LOG_ERRORS
 from cluster.weakness import Weakness
 
-REFUSE, CATCH_UP = "refuse", "catch up"
-"""The values of `System.on_old_disk`."""
-
 
 class Fail(Exception):
     """Raised by a client when an operation certainly had no effect; it is recorded as ``fail``.

@@ -38,7 +38,7 @@ def store(record: list[object]) -> None:
 
 
 class Connection(socketserver.StreamRequestHandler):
-    """Answers ``["read", key]`` and ``["write", key, value]``."""
+    """Answers ``["read", key]``, ``["write", key, value]`` and ``["state", null]``."""
 
     def handle(self) -> None:
         """Answer until the client goes away."""
@@ -48,7 +48,7 @@ class Connection(socketserver.StreamRequestHandler):
                 if kind == "write":
                     store([key, *value])
                     values[key] = value[0]
-                answer = values.get(key)
+                answer = {**values} if kind == "state" else values.get(key)
             self.wfile.write(json.dumps(answer).encode() + b"\n")
 
 

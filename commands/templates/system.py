@@ -24,6 +24,7 @@ class NewName(System):
     # Take out what your program does not promise to survive. "disk" is an EIO or a full disk, after
     # which a node may stop but loses no data; "wrong-clock" is a wrong wall clock.
     faults = ("kill", "power", "pause", "partition", "upgrade", "disk", "wrong-clock")
+    # For the rollbacks and snapshots of a cluster, see docs/test-your-raft-store.md.
 
     def command(self, node: Node) -> list[Any]:
         """Return the command that runs one node in the foreground."""
@@ -58,6 +59,10 @@ class Client:
         stored = self.ask("write", key, value)
         if not isinstance(stored, int):
             raise BadReply(stored)  # any other reply would count as an acknowledgement
+
+    def local_state(self) -> Any:
+        """Return this node's own copy of the data, or a hash of it. Replicas must agree."""
+        return self.ask("state", None)
 
     def ask(self, *request: Any) -> Any:
         """Send a request and return the answer."""

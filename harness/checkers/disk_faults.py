@@ -1,9 +1,7 @@
 """Which faults in a trace have broken a disk, so that a correct node may fail."""
 
+from cluster.old_disks import OLD_DISK
 from cluster.trace import Fault
-
-OLD_DISK = "disk-old"
-"""The return to an older copy of the whole disk, in a system that declares what must follow."""
 
 _FILE_DAMAGE = frozenset(
     {"disk-flip", "disk-misdirect", "disk-stale", "disk-swap", "disk-truncate", "disk-wipe"}

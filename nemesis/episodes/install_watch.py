@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
+from functools import partial
 from typing import Any, Final, cast
 
 import msgspec
@@ -15,7 +16,7 @@ from cluster.node_names import OWN, service_of
 from cluster.worlds.disks.file_kinds import is_of_kind, kind_of_path
 from cluster.worlds.run_settings import rules_of
 from cluster.worlds.world import Programs
-from harness.checkers.run.episode_facts import FILES_AWAITED, INSTALLS
+from harness.checkers.run.episode_facts import FILES_AWAITED, INSTALLED, INSTALLS
 from harness.generator import SECOND_NS
 from harness.list_entries import INSTALLING, RECEIVING, FilePlace
 from nemesis.episodes import installs
@@ -79,7 +80,7 @@ class InstallWatch:
         for node in [node for node in nodes if node in self._absences]:
             if self._replicas.compares(node):
                 await self._replicas.await_agreement()
-            elif await wait_until(world, lambda node=node: self._is_hinted(node), TRANSFER_NS):
+            elif await wait_until(world, partial(self._is_hinted, node), TRANSFER_NS):
                 await world.sleep(REACTION_NS)
             self._absences[node].records = self._records(node, self._absences[node].back)
 
@@ -108,7 +109,7 @@ class InstallWatch:
                 snapshot = installs.largest_new_file(own, log)
                 install = {"node": node, "bytes": snapshot.bytes if snapshot else 0}
                 self._course.done.setdefault(INSTALLS, []).append(install)
-                self._course.saw(f"{node} has installed a snapshot", "snapshots installed")
+                self._course.saw(f"{node} has installed a snapshot", INSTALLED)
                 self._places.add(node, _steps_of_install(absence.records, log))
         self._absences.clear()
 

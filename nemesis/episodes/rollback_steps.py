@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, cast
 
-from cluster.systems.system import REFUSE
+from cluster.old_disks import MUST_REFUSE
 from cluster.worlds.run_signals import signals_of
 from cluster.worlds.world import FileDamage
 from harness.generator import SECOND_NS
@@ -50,7 +50,7 @@ class RollbackSteps:
         await self._await_writes(WRITES)  # so the others have all that this node had
         await world.damage(node, FileDamage(kind="stale"))
         self._course.saw(f"{node} has its old disk", "rollbacks")
-        if world.system.on_old_disk == REFUSE:
+        if world.system.on_old_disk == MUST_REFUSE:
             await self._await_refusal(node)
         elif not world.system.on_old_disk:
             faults.damaged.append(node)

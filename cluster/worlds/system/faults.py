@@ -13,12 +13,13 @@ from typing import Any, cast
 import msgspec
 
 from cluster.node_names import OWN, service_of
+from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK
 from cluster.rules import Rules
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.systems.dependency import Dependency
 from cluster.systems.shipped import Shipped
-from cluster.systems.system import CATCH_UP, REFUSE, System
+from cluster.systems.system import System
 from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.disks.data_directories import DataDirectories
@@ -154,16 +155,16 @@ class HostFaults(NodeProcesses):
         affected = require_stopped(self, node, damage)
         is_rollback = (damage.kind, damage.path, service_of(node)) == ("stale", "", OWN)
         demand = self.system.on_old_disk if is_rollback else ""
-        if demand == REFUSE:
+        if demand == MUST_REFUSE:
             await asyncio.to_thread(self._directories.keep_current, node)
         done = await asyncio.to_thread(self._directories.damage, affected, damage)
         for name in affected:
             slot = self._slots[name]
             await slot.host.settle()
             if damage.kind != "keep":
-                slot.damaged |= demand != CATCH_UP
-                self._fault("disk-old" if demand else f"disk-{damage.kind}", name)
-        if demand == REFUSE:
+                slot.damaged |= demand != MUST_CATCH_UP
+                self._fault(OLD_DISK if demand else f"disk-{damage.kind}", name)
+        if demand == MUST_REFUSE:
             self._slots[node].refusal = self.system.old_disk_message
         elif demand:  # from now on nothing excuses the node
             self._fault("disk-heal", node)

@@ -12,7 +12,7 @@ from cluster.worlds.system.abilities import abilities
 from commands.campaign.systems.faults import faults_left_out
 from harness.checkers.run.assertions import never_met
 from harness.checkers.run.crash_facts import in_vain, kinds_without_effect, struck_kinds
-from harness.checkers.run.episode_facts import OVERDUE
+from harness.checkers.run.episode_facts import ENTRIES_MISSED, INSTALLED, OVERDUE, TRANSFER
 from harness.checkers.run.exit_codes import never_ended
 from harness.checkers.run.fault_effects import WRITES_TORN
 from harness.fault_names import (
@@ -183,6 +183,7 @@ def went_through(
     rows = [
         ("successful operations", succeeded, Never("no operation succeeded")),
         *(_of_a_cluster(facts, system) if nodes > 1 and is_replicated else ()),
+        *([_installs(facts, system)] if nodes > 2 and is_database else ()),
         ("restarts", facts.get("restarts", 0), _on_the_list("no node was restarted", *_CRASHES)),
         (
             "power losses",
@@ -231,6 +232,18 @@ def went_through(
     return {what: count for what, count, _ in rows if count}, [
         never for _, count, never in rows if never.words and not count
     ]
+
+
+def _installs(facts: Mapping[str, Any], system: type[System]) -> tuple[str, int, Never]:
+    """Return the row of `went_through` for the snapshots that nodes have got from their peers."""
+    words = "no node was seen to install a snapshot"
+    if not (system.snapshot_received or "comparisons" in facts):
+        never = Never(f"{words}: that needs local_state or snapshot_received")
+    elif any(entry.endswith(TRANSFER) for entry in facts.get(ENTRIES_MISSED, ())):
+        never = Never(f"{words}{_in_python(system, 'attributes draws, snapshot_received')}")
+    else:
+        never = _on_the_list(words, "partition", episodes=True)
+    return INSTALLED, facts.get("episodes", {}).get(INSTALLED, 0), never
 
 
 def _of_a_cluster(facts: Mapping[str, Any], system: type[System]) -> list[tuple[str, int, Never]]:

@@ -15,9 +15,10 @@ from typing import Any
 import msgspec
 
 from cluster.node_names import is_majority
+from cluster.old_disks import OLD_DISK
 from cluster.trace import Event, Fault, Repaired, Stopped, WorkLost, ZerosLeft
 from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.disk_faults import OLD_DISK, is_disk_fault, is_file_damage
+from harness.checkers.disk_faults import is_disk_fault, is_file_damage
 from harness.checkers.finding import Finding
 from harness.checkers.run.struck_faults import failed_stops
 from harness.checkers.traits import traits_of

@@ -86,13 +86,13 @@ class NodeAgreement:
         ticks=(
             Tick(
                 AGREED,
-                "{comparisons:comparison}, of {keys_compared:key} in the end",
+                "{comparisons:comparison}",
                 caveat="{comparisons_after_a_write} only after a further write",
             ),
             Tick(
                 REPLAYS,
                 "{replays_compared:restart} after a crash",
-                caveat="{replays_after_installs} of a node that had installed a snapshot",
+                caveat="{replays_after_installs} after an install",
             ),
         ),
     )

@@ -4,9 +4,10 @@ import re
 from itertools import groupby
 from typing import Final
 
+from cluster.old_disks import OLD_DISK
 from cluster.trace import Event, Fault, Repaired, Stopped
 from harness.checkers.checker import Run
-from harness.checkers.disk_faults import OLD_DISK, is_disk_fault
+from harness.checkers.disk_faults import is_disk_fault
 from harness.checkers.trace_views import rare_events
 
 _STOPS: Final = {

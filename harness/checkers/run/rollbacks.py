@@ -7,10 +7,10 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
-from cluster.systems.system import CATCH_UP, REFUSE
+from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK
 from cluster.trace import Fault, Started, Stopped
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.disk_faults import DISK_HEALED, OLD_DISK
+from harness.checkers.disk_faults import DISK_HEALED
 from harness.checkers.evidence import concluded, finding
 from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Tick, Traits
@@ -18,8 +18,8 @@ from harness.checkers.traits import Tick, Traits
 _RULE: Final = "rollback-is-refused"
 _HALTED: Final = "rollbacks halted the node"
 _TICKS: Final = {
-    REFUSE: (Tick(_HALTED, "{rollbacks_refused} of {starts_on_old_disks}"),),
-    CATCH_UP: (Tick("nodes came back from an old disk", "{starts_on_old_disks:rollback}"),),
+    MUST_REFUSE: (Tick(_HALTED, "{rollbacks_refused} of {starts_on_old_disks}"),),
+    MUST_CATCH_UP: (Tick("nodes came back from an old disk", "{starts_on_old_disks:rollback}"),),
     "": (
         Tick(f"{_HALTED} (needs on_old_disk)", "{rollbacks_demanded}"),
         Tick(
@@ -58,7 +58,7 @@ class Rollbacks:
         if messages := [one.ending.message for one in starts if one.ending]:
             facts["rollbacks_refused"] = len(messages)
             facts["refusals_of_rollbacks"] = [*dict.fromkeys(messages)]
-        if self._demand != REFUSE:
+        if self._demand != MUST_REFUSE:
             return Verdict(valid=True, facts=facts)
         evidence = [found for one in starts if (found := self._finding(one))]
         idle = [
