@@ -106,7 +106,9 @@ class Checklist:
         """Give `entries` to a seed. Return the kinds of message that each has had already."""
         self._turns[number] = _Turn(entries, self.is_repeating)
         self._numbers.append(number)
-        self._next_number = number + self._every * (REPEATS_RARER if self.is_repeating else 1)
+        # The first seed shows places, so the one that strikes them does not wait long.
+        step = min(self._every, 1 + len(self._numbers))
+        self._next_number = number + step * (REPEATS_RARER if self.is_repeating else 1)
         tried = {} if self.is_repeating else self._progress.get(MESSAGES_TRIED, {})
         return {one: tuple(sorted(tried[one])) for one in entries if one in tried}
 

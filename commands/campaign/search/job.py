@@ -42,6 +42,7 @@ from harness.user_files import words_of
 from harness.verdict import STIMULI
 from reports.accounts import runs_phrase
 
+_SHORT_BUDGET_S = 120.0
 _LONG_SEARCH_SEEDS = 10
 """A search of fewer seeds has none to spare for a very short one."""
 
@@ -133,7 +134,9 @@ def run_seeds(
     repeated. Raises DidNotStart, unless a seed was invalid before.
     """
     cores = jobs or os.cpu_count() or 1
-    mode = msgspec.structs.replace(mode, is_long=seeds is None or seeds >= _LONG_SEARCH_SEEDS)
+    is_long = seeds is None or seeds >= _LONG_SEARCH_SEEDS
+    lists_early = is_long and (budget_s or 0) > _SHORT_BUDGET_S
+    mode = msgspec.structs.replace(mode, is_long=is_long, lists_early=lists_early)
     subject, began_s = subject or subject_of(scenario.system), time.monotonic()
     runner = Runner(store, start_time, partial(run_seed, subject=subject), subject)
     if scheduler in ("", LOCAL):  # other workers have worlds of their own

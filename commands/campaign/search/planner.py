@@ -55,6 +55,8 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
     self_check: float = SELF_CHECK_SHARE
     workloads: tuple[str, ...] = ()
     is_long: bool = False
+    lists_early: bool = False
+    """Whether the budget has time for a cluster's first episodes after its first entries too."""
     needs_all_guarantees: bool = False
     """Whether a pass needs every workload and each guarantee to be exercised, as in a night."""
     said = property(lambda self: self.chosen)  # its old name
@@ -131,7 +133,7 @@ class Planner:
         first, every = self.searching.listed_seeds(scenario)
         self.checklist = Checklist(
             partial(self.searching.everyday_faults, scenario) if mode.profiles else lambda _: {},
-            first=first if listed is None else min(1, first),
+            first=min(1, first) if mode.lists_early or listed is not None else first,
             every=every,
             is_repeatable=scenario.simulated,
             earlier=listed,
