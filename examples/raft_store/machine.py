@@ -1,0 +1,122 @@
+"""The state machine: tables in memory, and what each command does to them.
+
+A command is a list that begins with its kind. The leader ends those of clients with a timestamp:
+the ceiling of the replicated clock, and a counter.
+"""
+
+import json
+import zlib
+from typing import Any
+
+Command = list[Any]
+Changes = list[list[Any]]
+"""Each has a table, a key and a value; the value None removes the key."""
+Outcome = tuple[Any, Changes]
+"""The answer to a command, and its changes."""
+
+DATA_TABLES = ("keys", "lists", "ttl", "stamps")
+TABLES = (*DATA_TABLES, "epochs")
+READS = ("read", "leases", "stamp_of")
+CEILING_AHEAD_MS = 3000
+
+
+class Machine:
+    """Registers, lists, keys with a lifetime, rows with a time, and the epochs of the nodes."""
+
+    def __init__(self) -> None:
+        self.tables: dict[str, dict[str, Any]] = {table: {} for table in TABLES}
+        self.ceiling = 0
+
+    def dump(self) -> dict[str, Any]:
+        """Return the machine's part of a snapshot."""
+        return {"ceiling": self.ceiling, "state": self.tables}
+
+    def load(self, snapshot: dict[str, Any]) -> None:
+        self.tables = {table: dict(snapshot["state"].get(table, {})) for table in TABLES}
+        self.ceiling = snapshot["ceiling"]
+
+    def digest(self) -> dict[str, int]:
+        """Return a checksum of each table with data of clients."""
+        return {
+            table: zlib.crc32(json.dumps(self.tables[table], sort_keys=True).encode())
+            for table in DATA_TABLES
+        }
+
+    def look_up(self, kind: str, key: Any = None) -> Any:
+        keys = self.tables["keys"]
+        if kind == "read":
+            return keys[key][0] if key in keys else None
+        if kind == "leases":
+            return sorted(row[0] for name, row in keys.items() if name.startswith("lease"))
+        if kind == "stamp_of":
+            return self.tables["stamps"].get(str(key))
+        return None
+
+    def change(self, changes: Changes) -> None:
+        for table, key, value in changes:
+            if value is None:
+                self.tables[table].pop(key, None)
+            else:
+                self.tables[table][key] = value
+
+    def execute(self, index: int, command: Command) -> Outcome:
+        """Work out the command of an entry. The tables stay as they are until `change`."""
+        match command:
+            case ["clock", wall_ms]:
+                self.ceiling = max(self.ceiling + 1, wall_ms + CEILING_AHEAD_MS)
+            case ["write", key, value, timestamp]:
+                return self.put(key, [value, timestamp], timestamp)
+            case ["delete", key, timestamp]:
+                return self.put(key, None, timestamp)
+            case ["cas", key, old, new, timestamp]:
+                if self.look_up("read", key) != old:
+                    return False, []
+                return self.put(key, [new, timestamp], timestamp)
+            case ["txn", operations, _]:
+                return self.transact(operations)
+            case ["lease", number, seconds, timestamp]:
+                key = f"lease{number}"
+                return None, [["keys", key, [number, timestamp]], ["ttl", key, seconds]]
+            case ["expire", keys]:
+                return None, [[table, key, None] for key in keys for table in ("keys", "ttl")]
+            case ["stamp", row, timestamp]:
+                at = self.time_of(timestamp)
+                return at, [["stamps", str(row), at]]
+            case ["register", name, disk, epoch, boot, _]:
+                start = {"disk": disk, "epoch": epoch, "boot": boot, "index": index}
+                return self.register(name, start)
+        return None, []
+
+    def put(self, key: str, row: list[Any] | None, timestamp: list[int]) -> Outcome:
+        """Set or remove a key. Its versions are ordered by their timestamps."""
+        _, newest = self.tables["keys"].get(key, [None, [0, 0]])
+        if timestamp < newest:
+            return True, []
+        return True, [["keys", key, row]]
+
+    def transact(self, operations: list[list[Any]]) -> Outcome:
+        """Read lists and append to them."""
+        changed: dict[str, list[Any]] = {}
+        done = []
+        for kind, key, value in operations:
+            found = changed.get(str(key), self.tables["lists"].get(str(key), []))
+            if kind == "append":
+                changed[str(key)] = [*found, value]
+            done.append([kind, key, found if kind == "r" else value])
+        return done, [["lists", key, values] for key, values in changed.items()]
+
+    def time_of(self, timestamp: list[int]) -> int:
+        """Return the time of a command, which is the same on every node."""
+        ceiling, counter = timestamp
+        return ceiling * 1000 + counter
+
+    def register(self, name: str, start: dict[str, int]) -> Outcome:
+        """Note a start of a node. Refuse an epoch that another start from its disk has had."""
+        known = self.tables["epochs"].get(name)
+        if known and known["disk"] == start["disk"]:
+            is_replay = start["index"] <= known["index"]
+            if is_replay or start["boot"] == known["boot"]:
+                return True, []
+            if start["epoch"] <= known["epoch"]:
+                return False, []
+        return True, [["epochs", name, start]]
