@@ -76,7 +76,7 @@ class _EntryAuthor(ProgramAuthor):
 
     def steps(self) -> Steps:
         fault, place = self._entry.fault, self._entry.place
-        if isinstance(place, FilePlace):
+        if isinstance(place, FilePlace) and fault != everyday.LARGE_STATE:
             at_place = {"fail-disk": self._error_at, "cut": self._cut_transfer}
             return at_place.get(fault.verb, self._crash_at)(place)
         openings: dict[Fault, Callable[[], Steps]] = {

@@ -186,9 +186,8 @@ def entries_at_places(target: Target, seen: Seen) -> Iterator[Entry]:
         entries += [
             Entry(target, fault, place=one) for one in _one_for_each_file(places, operation)
         ]
-    if received := [one for one in places if one.phase == RECEIVING]:
-        entries += [Entry(target, PARTITION, place=one) for one in received]
-        entries.append(Entry(target, LARGE_STATE))
+    for received in (one for one in places if one.phase == RECEIVING):
+        entries += [Entry(target, fault, place=received) for fault in (PARTITION, LARGE_STATE)]
     for number in sorted({one.number for one in counts if isinstance(one, ChildPlace)}):
         entries += [Entry(target, KILL_OF_CHILD, place=ChildPlace(number, m)) for m in (BUSY, IDLE)]
     for entry in entries:
@@ -253,7 +252,7 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
             kind = (target.name, fault, entry.needs_absence, entry.is_in_install)
             turns[kind] += 1
             turn = turns[kind]
-            if entry.is_in_install and turn == 1 and fault.verb in ("cut", "power"):
+            if entry.is_in_install and turn == 1 and (fault == PARTITION or fault.verb == "power"):
                 return 0
             # A cluster has time for few entries, so the first ones should not be near twins.
             is_twin = target.role == "leader" or (bool(target.role) and fault.verb == "kill")
@@ -264,7 +263,7 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
             return 1
         if fault in (KILL, IDLE_RESTARTS) and target.name in with_files and not target.role:
             return entry.cost_s / 2  # and these the places of a start
-        if fault in (LONG_OUTAGE, LARGE_STATE, REPLAY):  # they are late enough by their cost
+        if fault in (LONG_OUTAGE, REPLAY):  # they are late enough by their cost
             return entry.cost_s
         # A client learns that its request may be half done, but what a worker leaves half done was
         # acknowledged long ago.

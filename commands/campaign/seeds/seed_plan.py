@@ -27,6 +27,7 @@ from commands.campaign.systems.faults import episode_scope, everyday_list, plann
 from commands.campaign.systems.joint_scenarios import with_workloads
 from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.run.episode_facts import LARGE_TRANSFER
+from harness.list_entries import fault_and_place, target_and_fault
 from harness.scenario import (
     ALL_NEMESES,
     NO_NEMESIS,
@@ -376,7 +377,8 @@ def _with_settings(plan: Scenario, system: System, draw: Stream) -> Scenario:
     """
     options = {name: turn_of(values, plan.seed, name) for name, values in system.draws.items()}
     habit = "" if plan.kind == kinds.CRASH else pick(draw, "", "", "large", "slow")
-    if any(entry.endswith(LARGE_TRANSFER) for entry in plan.drawn.entries):
+    faults = [fault_and_place(target_and_fault(entry)[1])[0] for entry in plan.drawn.entries]
+    if LARGE_TRANSFER in faults:
         options["value_bytes"] = LARGE_STATE_VALUE_BYTES
         plan = replace(plan, rate=min(plan.rate, LARGE_VALUES_HZ))
     elif plan.kind == kinds.DAMAGE or (habit == "large" and plan.kind != kinds.FULL_SPEED):

@@ -40,7 +40,7 @@ INSTALLS = "installs"
 """The field that lists the snapshots which nodes have got from their peers, each with its size."""
 INSTALLED, FILES_AWAITED = "snapshots installed", "files awaited"
 """Two of the counts."""
-TRANSFER, LARGE_TRANSFER = "snapshot transfer", "transfer of a large state"
+TRANSFER, LARGE_TRANSFER = "snapshot transfer", "large state"
 LARGE_BYTES = 1 << 20
 """A state of this size is larger than the chunks of most libraries."""
 

@@ -125,9 +125,11 @@ def test_a_cluster_has_entries_for_each_role():
             "crashes at messages",
             "wrong clock",
             "two idle restarts",
+            "restart after a clock was ahead",
+            "restart while a member is out",
         },
-        "system follower": {*of_roles, "missed writes"},
-        "system leader": of_roles,
+        "system follower": {*of_roles, "missed writes", "replay", "snapshot transfer"},
+        "system leader": {*of_roles, "replay"},
     }
 
 

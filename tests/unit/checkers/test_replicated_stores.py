@@ -1,0 +1,178 @@
+"""The checkers behind the four lines of a replicated store."""
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.trace import Fault, Stopped
+from cluster.worlds.system.node import started
+from harness.checkers.checker import Run
+from harness.checkers.run.node_agreement import NodeAgreement, differences
+from harness.checkers.run.rollbacks import Rollbacks
+from harness.checkers.run.synced_writes import SyncedWrites
+from harness.checkers.run.unexpected_exits import UnexpectedExits
+from harness.checkers.stored_traits import as_stored
+from harness.checkers.traits import Traits
+from harness.history.operation import NEMESIS, Operation
+from reports.guarantees import guarantees
+
+NODES = ("n1", "n2", "n3")
+SECOND = 1_000_000_000
+SAME = {"a": 1, "b": 2}
+
+
+def run_of(history=(), trace=()):
+    return Run(nodes=NODES, history=[*history], trace=[*trace], options={}, final_state={})
+
+
+def compared(at_s, states=(SAME, SAME, SAME), **more):
+    found = differences(dict(zip(NODES, states, strict=False)))
+    return {**found, "silent": {}, "at_ns": at_s * SECOND, "waited_ns": 30 * SECOND, **more}
+
+
+def episode(*comparisons, installers=()):
+    installs = [{"node": node, "bytes": 0} for node in installers]
+    value = {"compared": [*comparisons], "installs": installs}
+    return Operation(process=NEMESIS, type="info", f="episode", value=value)
+
+
+def fault(at_s, action, target="n3"):
+    node = target if target in NODES else ""
+    return Fault(at_ns=at_s * SECOND, node=node, incarnation=0, action=action, target=target)
+
+
+def stop(at_s, node="n3", cause="kill", message=""):
+    where = {"at_ns": at_s * SECOND, "node": node, "incarnation": 2}
+    return Stopped(cause=cause, exit_code=1, message=message, **where)
+
+
+def start(at_s, node="n3"):
+    return replace(started(node, 2), at_ns=at_s * SECOND)
+
+
+def test_a_difference_at_a_calm_is_a_finding_although_the_nodes_agree_later():
+    """It names the first keys, and only what has struck that node since it last agreed."""
+    odd = compared(9, (SAME, SAME, {"b": 3, "c": 4}))
+    history = [episode(compared(2)), episode(odd, installers=["n3"]), episode(compared(50))]
+    trace = [fault(1, "pause"), fault(3, "cut", "n1>n3 n3>n1"), stop(4, "n1"), stop(5)]
+
+    [found] = NodeAgreement().check(run_of(history, trace)).evidence
+
+    assert found["what"] == (
+        "n3 differs from n1, n2 after 30 s without writes, in 3 of 3 keys: "
+        "'b' is 3 on n3 and 2 on n1; the next are 'c', 'a'"
+    )
+    assert found["circumstances"] == (
+        "since it last agreed at 2.0 s, n3 has had a partition, a kill, the install of a snapshot"
+    )
+
+
+def test_nodes_that_never_come_to_rest_are_neither_a_finding_nor_an_agreement():
+    """Work in the background may change them faster than they can be asked."""
+    moving = compared(1, ({"a": 1}, {"a": 2}, {"a": 3}), is_never_at_rest=True)
+
+    verdict = NodeAgreement().check(run_of([episode(moving)]))
+
+    assert verdict.valid is True
+    assert (verdict.facts["comparisons"], verdict.facts["comparisons_never_at_rest"]) == (0, 1)
+
+
+def test_a_node_that_stays_silent_at_a_calm_leaves_the_run_unknown():
+    """A later restart may make it answer."""
+    silent = compared(1, (SAME, SAME), silent={"n3": "catching up"})
+
+    assert (
+        NodeAgreement().check(run_of([episode(silent), episode(compared(40))])).valid == "unknown"
+    )
+
+
+def test_empty_nodes_prove_no_agreement():
+    """A `local_state` that returns nothing must not earn the line."""
+    verdict = NodeAgreement().check(run_of([episode(compared(1, ({}, {}, {})))]))
+
+    assert verdict.facts["comparisons"] == 0
+
+
+def test_the_checker_of_one_store_leaves_the_comparisons_of_others_alone():
+    """All stores share the episodes."""
+    history = [episode(compared(1, (SAME, SAME, {})))]
+
+    assert NodeAgreement(["db1", "db2"]).check(run_of(history)).valid is True
+
+
+@pytest.mark.parametrize(
+    ("crashed", "replays", "after_installs"), [(["n3"], 1, 1), (["n2"], 1, 0), (NODES, 0, 0)]
+)
+def test_a_replay_counts_only_beside_a_peer_that_has_not_crashed(crashed, replays, after_installs):
+    """If all have crashed, all may have made the same mistake."""
+    history = [episode(compared(1), compared(3), installers=["n3"])]
+
+    facts = NodeAgreement().check(run_of(history, [stop(2, node) for node in crashed])).facts
+
+    assert (facts["replays_compared"], facts["replays_after_installs"]) == (replays, after_installs)
+
+
+@pytest.mark.parametrize(
+    ("then", "valid", "words"),
+    [
+        ([stop(3, cause="error", message="fatal: epoch 2 was used before")], True, ""),
+        ([stop(3, cause="error", message="index out of range")], False, "n3 ended on its old disk"),
+        ([fault(12, "disk-heal")], False, "n3 must refuse an older copy"),
+        (
+            [fault(12, "disk-heal"), stop(13, cause="error", message="used before")],
+            False,
+            "n3 must",
+        ),
+        ([stop(5)], "unknown", "n3 ran on its old disk for less than the recovery timeout"),
+    ],
+)
+def test_to_refuse_an_old_disk_is_to_exit_in_time_with_the_message(then, valid, words):
+    """A node that was killed too soon has shown nothing."""
+    trace = [fault(1, "disk-old"), start(2), *then]
+
+    verdict = Rollbacks("refuse", "used before", 10 * SECOND).check(run_of(trace=trace))
+
+    assert verdict.valid == valid
+    assert "".join(one["what"] for one in verdict.evidence).startswith(words)
+
+
+def test_a_disk_that_is_healed_while_its_node_is_down_excuses_no_exit_of_the_next_start():
+    """So a node that must catch up, or has its current disk back, cannot exit unnoticed."""
+    healed = [stop(1), fault(2, "disk-old"), fault(3, "disk-heal"), start(4)]
+
+    assert UnexpectedExits().check(run_of(trace=[*healed, stop(5, cause="error")])).valid is False
+
+
+@pytest.mark.parametrize(
+    ("trace", "writes"),
+    [
+        ([stop(2, "n1", "power"), stop(2, "n2", "power"), stop(2, "n3", "power")], 1),
+        ([stop(2, "n1", "power"), start(2, "n1"), stop(2, "n2", "power")], 0),
+        ([stop(2, node) for node in NODES], 0),
+    ],
+)
+def test_a_write_is_shown_to_be_synced_only_by_a_later_power_loss_of_a_majority(trace, writes):
+    """Peers would restore what a minority has lost, and a kill loses nothing."""
+    history = [
+        Operation(process=0, type=kind, f="register/write", value=["a", 1], time_ns=at_s * SECOND)
+        for kind, at_s in (("ok", 1), ("info", 1), ("ok", 3))
+    ]
+
+    facts = SyncedWrites(NODES).check(run_of(history, trace)).facts
+
+    assert (facts["writes_before_power_losses"], facts["power_losses_of_majorities"]) == (
+        writes,
+    ) * 2
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_no_pass_says_that_synced_writes_survived_if_a_loss_was_accepted(is_lost):
+    """That line has no checker of its own."""
+    facts = {"writes_before_power_losses": 5, "power_losses_of_majorities": 1}
+    checkers = {
+        "set": {"valid": not is_lost, "traits": as_stored(Traits())},
+        "synced writes": {"valid": True, "traits": as_stored(SyncedWrites.traits)},
+    }
+
+    lines = guarantees([{"valid": True, "facts": facts, "checkers": checkers}])
+
+    assert [words for words, _ in lines] == ([] if is_lost else ["synced writes survived"])

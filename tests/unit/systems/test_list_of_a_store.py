@@ -1,0 +1,116 @@
+"""The list of a replicated store has replays, rollbacks and the life of a snapshot."""
+
+from pathlib import Path
+
+import pytest
+
+from cluster.systems.attributes import check_values
+from commands.campaign.search.planner import Planner, SearchMode
+from commands.campaign.seeds.seed_plan import Place
+from commands.campaign.systems.faults import everyday_list
+from commands.campaign.systems.resolved_run import resolve
+from harness.scenario import Drawn, Scenario
+from nemesis.episodes.entry_steps import draw_entry
+from nemesis.episodes.everyday import EVERYDAY
+from nemesis.episodes.steps import check_steps
+from tests.unit.systems.test_everyday_faults import DRAW, facts_of, finish, listed, planner
+
+RAFT = str(Path(__file__).parents[3] / "examples/raft_store/system.py")
+STORE = {"system": RAFT, "workload": "register", "nodes": 3}
+ETCD = {**STORE, "system": "etcd"}
+RECEIVING = "at create of snapshot.new while receiving a snapshot"
+INSTALLING = "at rename of snapshot while installing a snapshot"
+SEEN = {"system follower": {RECEIVING: 1, INSTALLING: 1}}
+OLD_DISK, LARGE = "system follower: old disk", f"system follower: large state {RECEIVING}"
+
+
+def test_only_a_system_that_declares_what_must_happen_gets_an_old_disk():
+    """It comes first then. The world ssh cannot copy a disk."""
+    assert listed(**STORE)[0] == OLD_DISK
+    assert OLD_DISK not in listed(**ETCD)
+    assert OLD_DISK not in listed(**STORE, world="ssh")
+
+
+def test_the_steps_of_an_install_join_the_list_once_one_was_seen():
+    """The first two of them come before all else."""
+    before, after = listed(**ETCD), listed(SEEN, **ETCD)
+
+    assert not any("a snapshot" in one for one in before)
+    assert {f"system follower: kill {INSTALLING}", LARGE} <= {*after}
+    assert {one.partition(" at ")[0] for one in after[:2]} == {
+        "system follower: partition",
+        "system follower: power loss",
+    }
+
+
+@pytest.mark.parametrize("is_repeat", [False, True])
+def test_every_entry_of_a_store_is_an_episode(is_repeat):
+    """Its steps are checked as those of a scenario."""
+    scenario = Scenario(**STORE, world="local", nemesis=["episodes"], drawn=Drawn(kind=EVERYDAY))
+    run = resolve(scenario, planner(**STORE).searching.system(scenario))
+
+    for entry in everyday_list(run, SEEN):
+        steps = draw_entry(entry, "n1", 20.0, DRAW, is_repeat=is_repeat)
+        check_steps({"steps": steps}, run.nodes)
+        assert steps[-1] == "await-work"
+
+
+@pytest.mark.parametrize(
+    ("fault", "completion", "is_done"),
+    [
+        ("snapshot transfer", {}, False),
+        ("snapshot transfer", {"installs": [{"bytes": 0}]}, True),
+        (f"kill {INSTALLING}", {}, False),
+        (f"kill {INSTALLING}", {"installs": [{"bytes": 0}]}, True),
+        (f"partition {RECEIVING}", {"installs": [{"bytes": 0}]}, False),
+        (
+            f"partition {RECEIVING}",
+            {"installs": [{"bytes": 0}], "counts": {"files awaited": 1}},
+            True,
+        ),
+        (f"large state {RECEIVING}", {"installs": [{"bytes": 65_000}]}, False),
+        (f"large state {RECEIVING}", {"installs": [{"bytes": 2_000_000}]}, True),
+    ],
+)
+def test_an_entry_about_a_snapshot_is_done_only_if_an_install_was_seen(fault, completion, is_done):
+    """Its partition or crash strikes in any case."""
+    facts = facts_of(f"system follower: {fault}", **completion)
+
+    assert ("everyday_faults_done" in facts) is is_done
+
+
+def test_the_seed_that_transfers_a_large_state_has_large_values():
+    """Otherwise no snapshot would have a second chunk."""
+    search = planner(**ETCD)
+
+    plan = search.searching.plan_seed(search.scenario, set(), Place(5, due={LARGE: 7}), wide=False)
+
+    assert plan.options["value_bytes"] == 16384
+
+
+@pytest.mark.parametrize(("lists_early", "numbers"), [(False, [5, 7]), (True, [1, 3, 6])])
+def test_a_long_budget_begins_the_list_of_a_cluster_with_the_second_seed(lists_early, numbers):
+    """A short one has time only for the first episodes."""
+    mode = SearchMode(profiles=True, is_long=True, lists_early=lists_early)
+    search = Planner(Scenario(**ETCD, world="local"), None, mode, ())
+    with_entries = []
+    for _ in range(8):
+        attempt = search.next_attempt()
+        finish(search, attempt)
+        with_entries += [attempt.number] if attempt.scenario.drawn.entries else []
+
+    assert with_entries == numbers
+
+
+@pytest.mark.parametrize(
+    ("values", "words"),
+    [
+        ({"on_old_disk": "halt"}, 'allowed: "refuse" or "catch up"'),
+        ({"old_disk_message": "stale"}, 'no effect without on_old_disk = "refuse"'),
+        ({"snapshot_received": "install ("}, "snapshot_received: 'install \\(' is no regular"),
+    ],
+)
+def test_a_wrong_declaration_is_refused(values, words):
+    """The message says what to write."""
+    with pytest.raises(ValueError, match=words):
+        check_values(values)
