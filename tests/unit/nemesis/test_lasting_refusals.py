@@ -58,7 +58,7 @@ def test_one_old_failure_is_no_lasting_refusal(later, is_finding):
 
     asyncio.run(runner._outlast(world.refusals, [], calm_ns=0))
 
-    assert runner._is_stuck() is is_finding
+    assert runner._course.is_stuck() is is_finding
 
 
 @pytest.mark.parametrize("stuck", ["counter/add", "queue/enqueue", "queue/dequeue", "append/txn"])
