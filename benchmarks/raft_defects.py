@@ -1,0 +1,133 @@
+"""How many defects of a small Raft store the default search finds in three minutes each.
+
+    python benchmarks/raft_defects.py [--only known,further,DEFECT,none] [-- MORE OPTIONS]
+    python benchmarks/raft_defects.py --aimed [--only DEFECT]
+
+The store is examples/raft_store, and each defect is a subclass in raft_store/. The group ``known``
+was known while the search was built. The group ``further`` is retold from public reports, and its
+score is blind only as long as nobody tunes the search with it. Each defect gets one search in the
+world local with one job, in which no fault is named.
+
+`scoring.py` has the rule for the score. After an interruption the same command goes on. The store
+without a defect, ``none``, is searched last, once in each way in which the chosen defects were; the
+exit code is 1 unless it passes.
+
+``--aimed`` searches nothing, and proves that the further defects are real. It runs the episode of
+each in further.toml, which must be invalid with the defect, and valid without it.
+"""
+
+import argparse
+import json
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT))
+
+from benchmarks.scoring import add_options, score, searched  # noqa: E402 - needs the path
+
+EXAMPLE = ROOT / "examples" / "raft_store"
+SOURCE = ROOT / "benchmarks" / "raft_store"
+GROUPS = {
+    group: tomllib.loads((SOURCE / f"{group}.toml").read_text()) for group in ("known", "further")
+}
+DEFECTS = GROUPS["known"] | GROUPS["further"]
+VERDICTS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
+
+
+def subject(defect: dict[str, Any]) -> tuple[object, ...]:
+    """Return the words that say what is tested for an entry of a table, without its defect."""
+    words: list[object] = [EXAMPLE / defect["promise"]] if "promise" in defect else []
+    words += ["--system", SOURCE / defect.get("system", "system.py"), "--world", "local"]
+    for key, value in defect.get("options", {}).items():
+        words += ["-o", f"{key}={value}"]
+    return tuple(words)
+
+
+def search_words(tested: tuple[object, ...], name: str) -> list[object]:
+    """Return the words of the search of a `subject` with this defect."""
+    return [*tested, "--jobs", 1, "-o", f"defect={name}"]
+
+
+def scenario(aimed: dict[str, Any]) -> str:
+    """Return the scenario for the table `aimed` of an entry of further.toml."""
+    exact = aimed.get("exact", [])
+    time_limit_s = 2.0 + max((fault["time_s"] for fault in exact), default=0)
+    options = {"recovery_timeout_s": 8, **aimed.get("options", {})}
+    steps = aimed["steps"] * aimed.get("repeat", 1)
+    lines = [f'workload = "{aimed.get("workload", "register")}"', "seed = 1", "rate = 100.0"]
+    lines += [f"time_limit_s = {time_limit_s}"]
+    lines += [f"options.{key} = {json.dumps(value)}" for key, value in options.items()]
+    lines += ["[[faults]]", 'f = "episode"', f"value.steps = {json.dumps(steps)}"]
+    lines += ['when = { kind = "at", time_s = 1.5 }']
+    for fault in exact:
+        lines += ["[[faults]]", f'f = "{fault["f"]}"', f'targets = ["{fault["target"]}"]']
+        lines += [f'when = {{ kind = "at", time_s = {fault["time_s"]} }}']
+        lines += [f"value.{key} = {json.dumps(one)}" for key, one in fault.get("value", {}).items()]
+    return "\n".join(lines) + "\n"
+
+
+def is_real(name: str, given: argparse.Namespace) -> bool:
+    """Run the aimed episode with and without the defect, and print both verdicts."""
+    folder = given.store / "aimed" / name
+    folder.mkdir(parents=True, exist_ok=True)
+    file = folder / "scenario.toml"
+    file.write_text(scenario(DEFECTS[name]["aimed"]))
+    command = [given.reprise, "run", "--scenario", file, *subject(DEFECTS[name]), "--store", folder]
+    verdicts = []
+    for defect in (name, "none"):
+        words = [*command, "-o", f"defect={defect}"]
+        done = subprocess.run(words, capture_output=True, text=True, check=False)
+        (folder / f"{defect}.txt").write_text(done.stdout + done.stderr)
+        verdicts.append(VERDICTS.get(done.returncode, f"no verdict: {done.stderr[-200:]}"))
+    print(f"{name:35}{verdicts[0]}; without the defect: {verdicts[1]}", flush=True)
+    return verdicts == ["INVALID", "VALID"]
+
+
+def twin_passes(names: list[str], given: argparse.Namespace) -> bool:
+    """Search the correct store in each way in which these defects are, and print the verdicts."""
+    verdicts = []
+    for tested in dict.fromkeys(subject(DEFECTS[name]) for name in names):
+        result = searched("none", search_words(tested, "none"), given, 0, given.budget)
+        files = ", ".join(word.name for word in tested if isinstance(word, Path))
+        print(f"without a defect ({files}): valid={result['valid']}", flush=True)
+        verdicts.append(result["valid"])
+    return all(verdict is True for verdict in verdicts)
+
+
+def main() -> int:
+    """Search each defect and then the correct store, or run the aimed episodes."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--only", help="these groups or defects, with none for the correct store")
+    parser.add_argument("--aimed", action="store_true", help="run the aimed episodes instead")
+    add_options(parser, budget="3m", store="store/raft-defects")
+    parser.set_defaults(searches=1, long_budget="0")
+    given = parser.parse_args()
+    asked = given.only.split(",") if given.only else [*GROUPS, "none"]
+    if unknown := [name for name in asked if name not in (*GROUPS, *DEFECTS, "none")]:
+        parser.error(f"there is no group or defect {', '.join(unknown)}")
+    chosen = {
+        group: [name for name in table if group in asked or name in asked]
+        for group, table in GROUPS.items()
+    }
+    if given.aimed:
+        if not chosen["further"]:
+            parser.error("only the further defects have aimed episodes")
+        right = sum(is_real(name, given) for name in chosen["further"])
+        print(f"{right} of {len(chosen['further'])} aimed episodes are right")
+        return 0 if right == len(chosen["further"]) else 1
+    for group, names in chosen.items():
+        if names:
+            print(f"The {group} defects:", flush=True)
+            score({name: search_words(subject(DEFECTS[name]), name) for name in names}, given)
+    if "none" not in asked:
+        return 0
+    defects = [*chosen["known"], *chosen["further"]]
+    return 0 if twin_passes(defects or [*DEFECTS], given) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
