@@ -18,6 +18,7 @@ class DefectiveStore(RaftStore):
     """The defect is a name in known.toml or further.toml, or ``none``."""
 
     options = {**RaftStore.options, "defect": "none"}  # noqa: RUF012 - as users write it
+    on_old_disk = old_disk_message = ""  # refusing_system.py has them
     server = Path(__file__).with_name("defective_server.py")
 
     def command(self, node: Node) -> list[Any]:

@@ -100,7 +100,7 @@ def test_a_value_of_a_wrong_type_is_refused_in_one_line(tmp_path: Path, key: str
     files = [
         ("db.toml", f"{others}{key} = {value}") for value in ("-1", "[[1]]", "nan", "2026-01-02")
     ]
-    if key not in ("protocol", "login"):  # Python has no such attributes
+    if key not in ("protocol", "login", "redis_commands"):  # Python has no such attributes
         files += [("db.py", f"{PYTHON}    {key} = {value}") for value in ("-1", "[[1]]")]
     for name, text in files:
         place = f"{name}: line {len(text.splitlines())}" if name == "db.toml" else name

@@ -78,6 +78,7 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
         "image",
         "log_record.py",
         "node_names.py",
+        "old_disks.py",
         "rules.py",
         "systems",
         "telling_line.py",
