@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from cluster.requests import BAD_REPLY, Reply
+from cluster.worlds.run_settings import rules_of
 from cluster.worlds.world import World
-from harness.checkers.run.node_agreement import differences
+from harness.checkers.run.node_agreement import NEVER_AT_REST, differences
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
 from harness.runner.client import WrongAnswer
@@ -45,11 +46,14 @@ def connected(world: World, nodes: Sequence[str]) -> Iterator[Connections]:
         }
 
 
-async def write_last(connections: Connections, limit_ns: int) -> bool:
-    """Write a key of no workload: some nodes learn only from the next write what is committed."""
-    for connection in connections.values():
-        return (await connection.invoke("write", ("last", 1), limit_ns)).status == "ok"
-    return True
+async def write_last(connections: Iterable[SystemConnection], limit_ns: int) -> bool:
+    """Write a key of no workload at the first node that takes it: some nodes learn only from the
+    next write what is committed.
+    """
+    for connection in connections:
+        if (await connection.invoke("write", ("last", 1), limit_ns)).status == "ok":
+            return True
+    return False
 
 
 async def states_at_once(connections: Connections, limit_ns: int) -> dict[str, Reply]:
@@ -68,16 +72,30 @@ def comparison(replies: Mapping[str, Reply]) -> dict[str, Any]:
     return {**found, "silent": silent}
 
 
+def keep_changing(before: Mapping[str, Any], now: Mapping[str, Any]) -> bool:
+    """Return whether all that differs has changed on every node between two comparisons. A replica
+    that is stuck or wrong stands still, whatever the others do.
+    """
+    if not before or not now["differing"]:
+        return False
+    old, new = before["held"], now["held"]
+    lasting = {key for held in old.values() for key in held}
+    lasting &= {key for held in new.values() for key in held}
+    return all(old.get(node, {}).get(key) != new[node].get(key) for node in new for key in lasting)
+
+
 async def compare_nodes(world: World, limit_ns: int, *, writes: bool) -> dict[str, Any]:
     """After the load, ask until all nodes answer and agree, at most for `limit_ns`; return the last
     `comparison`. With `writes` a write comes first.
     """
     end_ns = world.now_ns() + limit_ns
+    is_new, found = rules_of(world).compares_at_calm, dict[str, Any]()
     with connected(world, client_nodes(world)) as connections:
+        writers = [*connections.values()][: None if is_new else 1]
         while True:
             is_last = world.now_ns() >= end_ns
             if writes and not is_last:
-                writes = not await write_last(connections, limit_ns)
+                writes = not await write_last(writers, limit_ns)
             replies = {
                 node: await connection.invoke("local_state", (), limit_ns)
                 for node, connection in connections.items()
@@ -85,7 +103,8 @@ async def compare_nodes(world: World, limit_ns: int, *, writes: bool) -> dict[st
             for reply in replies.values():
                 if reply.code == BAD_REPLY:
                     raise WrongAnswer(reply.message)
-            found = comparison(replies)
+            before, found = found, comparison(replies)
             if is_last or not (found["silent"] or found["differing"]):
-                return found
+                is_moving = is_new and keep_changing(before, found)
+                return {**found, NEVER_AT_REST: True} if is_moving else found
             await world.sleep(AGAIN_NS)

@@ -157,10 +157,12 @@ class _EntryAuthor(ProgramAuthor):
         return [*snapshot, "await-writes 20", "hold-writes", *self._restarts(self._victim)]
 
     def _restarts(self, role: str) -> Steps:
-        """The second start has only what the first one has left."""
+        """The second start has only what the first one has left. A node may replay only once it
+        hears from its peers, so it is not compared at once.
+        """
         how = self.stop() if self._is_repeat else "kill"
-        restart = [f"{how} {role}", "restore latest", "await-ready latest", "await-agreement"]
-        return ["await-agreement", *restart, f"{how} latest", *restart[1:]]
+        start = ["restore latest", "await-ready latest", f"sleep {IDLE_MS}", "await-agreement"]
+        return ["await-agreement", f"{how} {role}", *start, f"{how} latest", *start]
 
     def _needing_snapshot(self) -> Steps:
         """A node misses many writes, and the others drop them from their logs: in their

@@ -15,6 +15,7 @@ from harness.runner.node_states import (
     Connections,
     comparison,
     connected,
+    keep_changing,
     states_at_once,
     write_last,
 )
@@ -68,18 +69,16 @@ class ReplicaSteps:
         world, waiting = self._world, cast("AwaitedNodes", self._world)
         began_ns = waiting.awaited_since_ns = world.now_ns()
         limit_ns, pause_ns, is_nudged = self._settings.agree_ns, POLL_NS, False
-        replies: dict[str, Reply] = {}
+        found: dict[str, Any] = {}
         while not self._signals.has_failed:
             late_ns = world.now_ns() - began_ns - limit_ns
-            before, replies = replies, await states_at_once(connections, limit_ns)
-            found = comparison({node: _as_state(one) for node, one in replies.items()})
+            replies = await states_at_once(connections, limit_ns)
+            before, found = found, comparison({node: _as_state(replies[node]) for node in replies})
             found |= {"at_ns": began_ns, "waited_ns": world.now_ns() - began_ns}
             is_over = late_ns >= 0 and late_ns >= waiting.grace_ns(limit_ns)
             if is_over or not (found["differing"] or found["silent"]):
-                # A replica that is stuck or wrong stands still, whatever the others do.
-                all_change = all(replies[node] != before.get(node) for node in replies)
                 waiting.awaited = {}
-                return {**found, NUDGED: is_nudged, NEVER_AT_REST: is_over and all_change}
+                return {**found, NUDGED: is_nudged, NEVER_AT_REST: keep_changing(before, found)}
             waiting.awaited = {", ".join(connections): "they do not hold the same"}
             if not is_nudged and found["waited_ns"] >= min(NUDGE_NS, limit_ns // 2):
                 is_nudged = await self._nudge(connections)
@@ -91,7 +90,7 @@ class ReplicaSteps:
     async def _nudge(self, connections: Connections) -> bool:
         """Make a write. One of the load might overwrite what differs, so it is the last resort."""
         if self._settings.may_write_keys:
-            return await write_last(connections, NUDGE_NS)
+            return await write_last(connections.values(), NUDGE_NS)
         self._clients.count_from(self._world.now_ns())
         await self._faults.release()
         await wait_until(self._world, lambda: self._clients.writes, NUDGE_NS)

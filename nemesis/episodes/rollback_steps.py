@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, cast
 
-from cluster.old_disks import MUST_REFUSE
+from cluster.node_names import OWN, service_of
+from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE
 from cluster.worlds.run_signals import signals_of
 from cluster.worlds.world import FileDamage
 from harness.generator import SECOND_NS
@@ -46,13 +47,15 @@ class RollbackSteps:
         await world.sleep(OWN_WRITES_NS)
         if self._course.is_stuck() or not await self._await_writes(WRITES):
             return
+        demand = world.system.on_old_disk if service_of(node) == OWN else ""
         await faults.kill([node])
-        await self._await_writes(WRITES)  # so the others have all that this node had
-        await world.damage(node, FileDamage(kind="stale"))
-        self._course.saw(f"{node} has its old disk", "rollbacks")
-        if world.system.on_old_disk == MUST_REFUSE:
+        # With further writes the others have all that this node had.
+        if await self._await_writes(WRITES) or demand != MUST_CATCH_UP:
+            await world.damage(node, FileDamage(kind="stale"))
+            self._course.saw(f"{node} has its old disk", "rollbacks")
+        if demand == MUST_REFUSE:
             await self._await_refusal(node)
-        elif not world.system.on_old_disk:
+        elif not demand:
             faults.damaged.append(node)
         await self._await_calm()
 
@@ -68,11 +71,21 @@ class RollbackSteps:
         world.keep_down(node)
         await wait_until(world, is_over, min(HELD_NS, limit_ns))
         await faults.release()
-        await wait_until(world, is_over, limit_ns - min(HELD_NS, limit_ns))
+        await wait_until(
+            world, is_over, limit_ns + world.grace_ns(limit_ns) - min(HELD_NS, limit_ns)
+        )
         if world.running(node):
             self._course.saw(f"{node} goes on, so no further fault begins")
             self._course.done["is_overdue"] = True
         else:
             self._course.saw(f"{node} has ended, and gets its current disk back")
             await faults.kill([node])
+            await self._restart_leader()
         await world.end_rollback(node)
+
+    async def _restart_leader(self) -> None:
+        """The leader must forget what the node has acknowledged on its old disk. Otherwise the
+        current disk would be a second rollback, at which a correct node may halt too.
+        """
+        if await self._await_writes(WRITES) and (leader := await self._faults.leader()):
+            await self._faults.kill([leader])

@@ -42,7 +42,7 @@ def replication_checkers(
         return [rollbacks] if system.on_old_disk else []
     needs = {} if is_compared else dict.fromkeys((AGREED, REPLAYS), "local_state")
     if "power" in (*nemeses_in(system.faults), *run.nemeses):
-        checkers: list[Checker] = [rollbacks, SyncedWrites(run.own_nodes)]
+        checkers: list[Checker] = [rollbacks, SyncedWrites(run.own_nodes, is_built_in=is_database)]
     else:
         checkers, needs[SURVIVED] = [rollbacks], "power in faults"
     return [*checkers, NotTested(needs)] if needs else checkers

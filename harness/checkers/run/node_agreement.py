@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
 from harness.checkers.run.episode_facts import INSTALLS
-from harness.checkers.run.replica_past import crashes_of, gone_through
+from harness.checkers.run.replica_past import crashes_between, gone_through, removed
 from harness.checkers.traits import Tick, Traits
 from harness.history.operation import COMPARE, NEMESIS
 
@@ -87,7 +87,8 @@ class NodeAgreement:
             Tick(
                 AGREED,
                 "{comparisons:comparison}",
-                caveat="{comparisons_after_a_write} only after a further write",
+                caveat="{comparisons_after_a_write} needed a further write, "
+                "and {comparisons_never_at_rest} more never came to rest",
             ),
             Tick(
                 REPLAYS,
@@ -182,13 +183,10 @@ def _facts(made: Sequence[_Comparison], run: Run) -> dict[str, int]:
         "replays_compared": 0,
         "replays_after_installs": 0,
     }
-    crashes = crashes_of(run) if agreed else []
     for before, now in pairwise([_Comparison(0, {}), *agreed]):
-        crashed = Counter(node for at_ns, node in crashes if before.time_ns < at_ns <= now.time_ns)
-        # If all have crashed, all may have made the same mistake.
-        if any(node not in crashed for node in now.nodes):
+        crashed = crashes_between(before.time_ns, now.time_ns, run)
+        # Nodes that have crashed too, or have copied the state of such, may share a mistake.
+        if {*now.nodes} - {*crashed, *now.installers} - removed(before.time_ns, now.time_ns, run):
             facts["replays_compared"] += sum(crashed[node] for node in now.nodes)
-            is_same_episode = before.installers is now.installers
-            installers = now.installers if is_same_episode else before.installers
-            facts["replays_after_installs"] += sum(crashed[node] for node in installers)
+            facts["replays_after_installs"] += sum(crashed[node] for node in before.installers)
     return facts

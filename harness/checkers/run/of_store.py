@@ -36,7 +36,8 @@ class OfStore:
             return _FACT_IN_TICK.sub(lambda fact: fact_of(self._store.name, fact[0]), text)
 
         words = f"{self._store.name}: {with_own_facts(tick.words)}"
-        return tick._replace(words=words, evidence=with_own_facts(tick.evidence))
+        evidence, caveat = with_own_facts(tick.evidence), with_own_facts(tick.caveat)
+        return tick._replace(words=words, evidence=evidence, caveat=caveat)
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""

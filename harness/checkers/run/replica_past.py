@@ -1,6 +1,7 @@
 """What one replica has gone through, for a finding about it."""
 
 import re
+from collections import Counter
 from itertools import groupby
 from typing import Final
 
@@ -8,6 +9,7 @@ from cluster.old_disks import OLD_DISK
 from cluster.trace import Event, Fault, Repaired, Stopped
 from harness.checkers.checker import Run
 from harness.checkers.disk_faults import is_disk_fault
+from harness.checkers.run.struck_faults import CRASHES
 from harness.checkers.trace_views import rare_events
 
 _STOPS: Final = {
@@ -29,15 +31,26 @@ _FAULTS: Final = {
 _NAMED_MAX: Final = 8
 
 
-def crashes_of(run: Run) -> list[tuple[int, str]]:
-    """Return the time and the node of each kill and power loss."""
-    stops = (one for one in rare_events(run.trace) if isinstance(one, Stopped))
-    return [(one.at_ns, one.node) for one in stops if one.cause in ("kill", "power")]
+def _between(since_ns: int, until_ns: int, run: Run) -> list[Event]:
+    return [one for one in rare_events(run.trace) if since_ns < one.at_ns <= until_ns]
+
+
+def removed(since_ns: int, until_ns: int, run: Run) -> set[str]:
+    """Return the nodes that have left the cluster in this time, and lost their disks."""
+    faults = (one for one in _between(since_ns, until_ns, run) if isinstance(one, Fault))
+    return {one.node for one in faults if one.action == "remove"}
+
+
+def crashes_between(since_ns: int, until_ns: int, run: Run) -> Counter[str]:
+    """Count the kills and power losses of the nodes that have kept their disks in this time."""
+    stops = (one for one in _between(since_ns, until_ns, run) if isinstance(one, Stopped))
+    wiped = removed(since_ns, until_ns, run)
+    return Counter(one.node for one in stops if one.cause in CRASHES and one.node not in wiped)
 
 
 def gone_through(node: str, since_ns: int, until_ns: int, run: Run) -> list[str]:
     """Return in words and in order what has struck `node` in this time; of many, the last."""
-    events = (one for one in rare_events(run.trace) if since_ns < one.at_ns <= until_ns)
+    events = _between(since_ns, until_ns, run)
     past = [words for words, _ in groupby(filter(None, (_words(one, node) for one in events)))]
     if len(past) > _NAMED_MAX:
         return [f"{len(past) - _NAMED_MAX + 1} earlier faults", *past[1 - _NAMED_MAX :]]
@@ -48,6 +61,6 @@ def _words(event: Event, node: str) -> str:
     if isinstance(event, Fault) and node in re.split("[ >]", event.target):
         return _FAULTS.get(event.action) or ("a failing disk" if is_disk_fault(event) else "")
     if isinstance(event, Stopped) and event.node == node and event.cause in _STOPS:
-        is_at_a_place = event.cause in ("kill", "power") and event.message
+        is_at_a_place = event.cause in CRASHES and event.message
         return f"{_STOPS[event.cause]} {event.message}" if is_at_a_place else _STOPS[event.cause]
     return "a repair" if isinstance(event, Repaired) and event.node == node else ""

@@ -97,7 +97,8 @@ def _starts(run: Run, action: str) -> Iterator[_Start]:
             started = running.pop(node)
             ending = event if isinstance(event, Stopped) and event.cause == "error" else None
             yield _Start(started, event.at_ns - started.at_ns, ending)
-    end_ns = run.history[-1].time_ns if run.history else 0
+    # While the run goes on, a node may still be within its grace.
+    end_ns = run.history[-1].time_ns if run.history and not run.is_cut_off else 0
     yield from (_Start(one, end_ns - one.at_ns, None) for one in running.values())
 
 

@@ -38,8 +38,9 @@ class SyncedWrites:
         ),
     )
 
-    def __init__(self, nodes: Collection[str]) -> None:
-        self._nodes = nodes
+    def __init__(self, nodes: Collection[str], *, is_built_in: bool = True) -> None:
+        """Only a workload that `is_built_in` is known to read its writes back."""
+        self._nodes, self._is_built_in = nodes, is_built_in
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its tick."""
@@ -54,7 +55,8 @@ class SyncedWrites:
                 if is_majority(off, self._nodes) and not was_majority:
                     losses_ns.append(event.at_ns)
         last_ns = max(losses_ns, default=0)
-        writes = sum(one.time_ns < last_ns and _is_acknowledged_write(one) for one in run.history)
+        before = (one for one in run.history if one.time_ns < last_ns and one.node in self._nodes)
+        writes = sum(map(_is_acknowledged_write, before)) if self._is_built_in else 0
         facts = {"writes_before_power_losses": writes, "power_losses_of_majorities": len(losses_ns)}
         return Verdict(valid=True, facts=facts)
 

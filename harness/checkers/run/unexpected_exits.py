@@ -11,6 +11,7 @@ from collections import Counter
 from typing import Any
 
 from cluster.node_names import service_of
+from cluster.old_disks import OLD_DISK
 from cluster.trace import Fault, HitPoint, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.disk_faults import DISK_HEALED, ROW_CORRUPT, is_disk_fault, is_file_damage
@@ -53,6 +54,7 @@ class UnexpectedExits:
         """
         corrupt: dict[str, bool] = {}
         """Node -> whether a row of its store was corrupted on purpose, and not repaired yet."""
+        rolled_back: set[str] = set()
         crashes, signer = LastCrash(), ExitSigner(rare_events(run.trace), run.nodes)
         excused = excused_exits(rare_events(run.trace))
         facts: dict[str, Any] = {"errors_forced": 0, "errors_unforced": 0}
@@ -62,6 +64,7 @@ class UnexpectedExits:
             if isinstance(event, Fault):
                 if is_disk_fault(event):
                     broken[node] = was_broken[node] = True
+                    rolled_back |= {node} if event.action == OLD_DISK else set()
                     damaged[node] = damaged.get(node, False) or is_file_damage(event)
                 elif event.action == DISK_HEALED:
                     broken[node] = damaged.get(node, False)
@@ -69,7 +72,7 @@ class UnexpectedExits:
                 corrupt[node] = corrupt.get(node, False) or event.point == ROW_CORRUPT
             elif isinstance(event, Started):
                 corrupt[node] = corrupt.get(node, False) and not event.restored
-                if not event.group:  # a disk may be healed while its node is down
+                if node in rolled_back:  # its disk is declared sound while it is down
                     was_broken[node] = broken.get(node, False)
             elif isinstance(event, Stopped):
                 injected = _INJECTED in event.message or (

@@ -13,6 +13,7 @@ from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.checkers.stored_traits import as_stored
 from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, Operation
+from harness.runner.node_states import keep_changing
 from reports.guarantees import guarantees
 
 NODES = ("n1", "n2", "n3")
@@ -76,6 +77,20 @@ def test_nodes_that_never_come_to_rest_are_neither_a_finding_nor_an_agreement():
     assert (verdict.facts["comparisons"], verdict.facts["comparisons_never_at_rest"]) == (0, 1)
 
 
+@pytest.mark.parametrize(
+    ("before", "now", "is_moving"),
+    [
+        (({"t": 1}, {"t": 2}), ({"t": 3}, {"t": 4}), True),
+        (({"t": 1}, {"t": 2}), ({"t": 1}, {"t": 4}), False),
+        (({"t": 1, "a": 1}, {"t": 2}), ({"t": 3, "a": 1}, {"t": 4}), False),
+        ((["a", "b"], ["b", "c"]), (["b", "a"], ["c", "b"]), False),
+    ],
+)
+def test_a_difference_that_stands_still_is_not_excused_by_what_changes(before, now, is_moving):
+    """Neither a key that ticks on all nodes hides it, nor the order of a list."""
+    assert keep_changing(compared(0, before), compared(1, now)) is is_moving
+
+
 def test_a_node_that_stays_silent_at_a_calm_leaves_the_run_unknown():
     """A later restart may make it answer."""
     silent = compared(1, (SAME, SAME), silent={"n3": "catching up"})
@@ -100,10 +115,11 @@ def test_the_checker_of_one_store_leaves_the_comparisons_of_others_alone():
 
 
 @pytest.mark.parametrize(
-    ("crashed", "replays", "after_installs"), [(["n3"], 1, 1), (["n2"], 1, 0), (NODES, 0, 0)]
+    ("crashed", "replays", "after_installs"),
+    [(["n3"], 1, 1), (["n2"], 1, 0), (["n1", "n2"], 0, 0), (NODES, 0, 0)],
 )
 def test_a_replay_counts_only_beside_a_peer_that_has_not_crashed(crashed, replays, after_installs):
-    """If all have crashed, all may have made the same mistake."""
+    """If all have crashed, or the last has their snapshot, all may share one mistake."""
     history = [episode(compared(1), compared(3), installers=["n3"])]
 
     facts = NodeAgreement().check(run_of(history, [stop(2, node) for node in crashed])).facts
@@ -153,7 +169,7 @@ def test_a_disk_that_is_healed_while_its_node_is_down_excuses_no_exit_of_the_nex
 def test_a_write_is_shown_to_be_synced_only_by_a_later_power_loss_of_a_majority(trace, writes):
     """Peers would restore what a minority has lost, and a kill loses nothing."""
     history = [
-        Operation(process=0, type=kind, f="register/write", value=["a", 1], time_ns=at_s * SECOND)
+        Operation(process=0, type=kind, f="write", node="n1", value=["a", 1], time_ns=at_s * SECOND)
         for kind, at_s in (("ok", 1), ("info", 1), ("ok", 3))
     ]
 

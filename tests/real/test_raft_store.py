@@ -1,0 +1,129 @@
+"""The entries of a replicated store show its planted defects, and pass the correct one."""
+
+from pathlib import Path
+
+import pytest
+
+import reprise
+from commands.cli import main
+from commands.cli.exit_codes import Exit
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+ROOT = Path(__file__).parents[2]
+EXAMPLE = ROOT / "examples/raft_store"
+DEFECTIVE = ROOT / "benchmarks/raft_store/system.py"
+REFUSING = DEFECTIVE.with_name("refusing_system.py")
+RECEIVING = "at create of snapshot.new while receiving a snapshot"
+ENTRIES = {
+    "old_disk": "system follower: old disk",
+    "snapshot_pending": f"system follower: power loss {RECEIVING}",
+    "equal_epoch": "system follower: replay",
+    "ceiling_skipped": "system: restart after a clock was ahead",
+    "members_forgotten": "system: restart while a member is out",
+}
+RULES = {
+    "old_disk": "rollbacks",
+    "snapshot_pending": "nodes",
+    "equal_epoch": "errors",
+    "ceiling_skipped": "linearizable",
+    "members_forgotten": "rejoin",
+}
+
+
+def run(store, *entries, system=REFUSING, workload="register", **options):
+    return reprise.run(
+        workload,
+        system=str(system),
+        world="sim",
+        nemesis=["episodes"],
+        options={"recovery_timeout_s": 5, **options},
+        drawn={"kind": "everyday faults", "entries": [*entries], "writes_max": 20},
+        rate=20.0,
+        concurrency=3,
+        time_limit_s=60.0,
+        seed=1,
+        store=store,
+    )
+
+
+def subclass(folder, *lines):
+    """Return a file with a system that differs from the example in these `lines`."""
+    head = [
+        "import runpy",
+        f"class Store(runpy.run_path({str(EXAMPLE / 'system.py')!r})['RaftStore']):",
+    ]
+    file = folder / "store.py"
+    file.write_text("\n".join([*head, *(f"    {line}" for line in lines), ""]))
+    return file
+
+
+@pytest.mark.long("bugs", gate=["equal_epoch"])
+@pytest.mark.parametrize("defect", ENTRIES)
+def test_its_entry_shows_a_planted_defect(tmp_path, defect):
+    """The failure replays exactly."""
+    result = run(tmp_path, ENTRIES[defect], defect=defect)
+
+    assert result.data["checkers"][RULES[defect]]["valid"] is False
+    assert main(["replay", str(result.folder), f"--store={tmp_path}"]) == Exit.VALID
+
+
+def test_the_correct_store_refuses_an_old_disk_and_installs_a_snapshot(tmp_path):
+    """Its files alone show the install, and the steps of that."""
+    result = run(tmp_path, ENTRIES["old_disk"], "system follower: snapshot transfer")
+
+    facts = result.data["facts"]
+    assert result.valid is True
+    assert (facts["rollbacks_refused"], facts["replays_after_installs"]) == (1, 2)
+    assert len(facts["everyday_faults_done"]) == 2
+    assert RECEIVING in facts["places_seen"]["system follower"]
+
+
+@pytest.mark.long("variants")
+def test_the_correct_store_passes_the_other_entries(tmp_path):
+    """Each has its effect."""
+    entries = [*ENTRIES.values(), f"system follower: partition {RECEIVING}"]
+
+    result = run(tmp_path, *entries)
+
+    assert result.valid is True
+    assert {*result.data["facts"]["everyday_faults_done"]} == {*entries}
+
+
+@pytest.mark.long("variants")
+def test_a_node_that_must_catch_up_may_not_exit_on_its_old_disk(tmp_path):
+    """The example refuses."""
+    system = subclass(tmp_path, 'on_old_disk, old_disk_message = "catch up", ""')
+
+    result = run(tmp_path, ENTRIES["old_disk"], system=system)
+
+    assert "was used before" in result.data["checkers"]["errors"]["evidence"][0]["what"]
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize(("hint", "installs"), [("installing a snapshot", 1), ("never", None)])
+def test_a_hint_alone_decides_whether_a_snapshot_was_installed(tmp_path, hint, installs):
+    """Without an install the entry is not done."""
+    system = subclass(tmp_path, f"snapshot_received = {hint!r}")
+
+    facts = run(tmp_path, "system follower: snapshot transfer", system=system).data["facts"]
+
+    assert facts["episodes"].get("snapshots installed") == installs
+    assert ("everyday_faults_done" in facts) is bool(installs)
+
+
+def test_replicas_are_compared_under_a_promise(tmp_path):
+    """No rule of that promise can see that each replica has read its own clock."""
+    result = reprise.run(
+        str(EXAMPLE / "stamps.py"),
+        system=str(DEFECTIVE),
+        world="sim",
+        nemesis=["none"],
+        options={"defect": "clock_in_apply", "recovery_timeout_s": 3},
+        rate=10.0,
+        time_limit_s=1.0,
+        seed=1,
+        store=tmp_path,
+    )
+
+    assert [one["checker"] for one in result.data["evidence"]] == ["nodes"]
