@@ -12,6 +12,7 @@ ONLY: Final = "="
 LETTERS: Final = "?*"
 """Stands for random letters in a kind. One name alone does not show these."""
 _UUID: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
+_HEXADECIMAL: Final = re.compile(r"(?<![^\W_])(?=[a-f]*\d)[0-9a-f]{6,}(?![^\W_])")
 
 
 def file_kind(path: str) -> str:
@@ -29,8 +30,8 @@ def file_kind(path: str) -> str:
 
 
 def kind_of_path(path: str) -> str:
-    """Return `file_kind`, for which a UUID is one number."""
-    return file_kind(_UUID.sub("0", path))
+    """Return `file_kind`, for which a UUID or a long hexadecimal word is one number."""
+    return file_kind(_HEXADECIMAL.sub("0", _UUID.sub("0", path)))
 
 
 def is_of_kind(path: str, wanted: str) -> bool:

@@ -3,6 +3,7 @@
 import pytest
 
 from cluster.ledger import LedgerRecord
+from cluster.worlds.disks.file_kinds import kind_of_path
 from nemesis.episodes.installs import Peer, has_skipped_the_log
 
 ENTRY_BYTES = 100
@@ -59,3 +60,17 @@ def test_pages_that_are_written_again_are_no_missed_entries():
     page = appended(0, 40, batch=40)
 
     assert not has_skipped_the_log([*page, *SNAPSHOT, *page], [Peer(page * 200, page)] * 2)
+
+
+@pytest.mark.parametrize(
+    ("path", "kind"),
+    [
+        ("snapshot.200000172.tmp", "snapshot.*.tmp"),
+        ("snapshot.2000001fe.tmp", "snapshot.*.tmp"),
+        ("log_1000000bc", "log_*"),
+        ("facade.db", "facade.db"),
+    ],
+)
+def test_files_that_are_numbered_in_hexadecimal_are_of_one_kind(path, kind):
+    """Otherwise a log would fall into many kinds, and an entry would wait for the wrong name."""
+    assert kind_of_path(path) == kind
