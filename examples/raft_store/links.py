@@ -21,7 +21,8 @@ class Link:
         self.opened_at = now
         self.is_open = True
         self.unread = b""
-        self.unsent = b""
+        # With bytes, each chunk of a large snapshot would copy all others, and elections time out.
+        self.unsent = bytearray()
 
     def send(self, message: Any) -> None:
         """Queue a message. It leaves with `flush`, which comes after the sync of the log."""
@@ -35,7 +36,7 @@ class Link:
         except OSError:
             self.close()
         else:
-            self.unsent = self.unsent[sent:]
+            del self.unsent[:sent]
 
     def messages(self) -> Iterator[Any]:
         """Read once, and return the messages that are now complete."""
