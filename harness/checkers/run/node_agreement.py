@@ -145,18 +145,24 @@ class NodeAgreement:
             f"{who} {when}, in {count:,} of {compared.found['keys']:,} keys: "
             f"{_first_keys(held, odd, usual)}"
         )
-        agreed = [one.time_ns for one in earlier if one.has_agreed and odd in one.nodes]
-        past = gone_through(odd, max(agreed, default=0), compared.time_ns, run)
-        past += ["the install of a snapshot"] * (odd in compared.installers)
-        since = f"it last agreed at {agreed[-1] / _SECOND_NS:.1f} s" if agreed else "the start"
+        suspects = [odd] if is_outvoted else [odd, usual]
         return finding(
             self.name,
             "replicas-agree",
             what,
             node=odd if is_outvoted else "",
             time_ns=compared.time_ns,
-            circumstances=f"since {since}, {odd} has had {', '.join(past) or 'no fault'}",
+            circumstances="; ".join(_past(node, compared, earlier, run) for node in suspects),
         )
+
+
+def _past(node: str, compared: _Comparison, earlier: Sequence[_Comparison], run: Run) -> str:
+    """Return what `node` has gone through since it last agreed."""
+    agreed = [one.time_ns for one in earlier if one.has_agreed and node in one.nodes]
+    past = gone_through(node, max(agreed, default=0), compared.time_ns, run)
+    past += ["the install of a snapshot"] * (node in compared.installers)
+    since = f"it last agreed at {agreed[-1] / _SECOND_NS:.1f} s" if agreed else "the start"
+    return f"since {since}, {node} has had {', '.join(past) or 'no fault'}"
 
 
 def _first_keys(held: Mapping[str, Mapping[str, str]], odd: str, usual: str) -> str:

@@ -67,6 +67,17 @@ def test_a_difference_at_a_calm_is_a_finding_although_the_nodes_agree_later():
     )
 
 
+def test_without_a_majority_the_finding_tells_the_past_of_both_nodes_that_it_quotes():
+    """Either may be the one that is wrong."""
+    history = [episode(compared(9, ({"a": 1}, {"a": 2}, {"a": 3})))]
+
+    [found] = NodeAgreement().check(run_of(history, [stop(4, "n1")])).evidence
+
+    assert found["circumstances"] == (
+        "since the start, n2 has had no fault; since the start, n1 has had a kill"
+    )
+
+
 def test_nodes_that_never_come_to_rest_are_neither_a_finding_nor_an_agreement():
     """Work in the background may change them faster than they can be asked."""
     moving = compared(1, ({"a": 1}, {"a": 2}, {"a": 3}), is_never_at_rest=True)
