@@ -592,7 +592,7 @@ def _with_hooks(
         client=SystemClient(
             partial(carry_with_comparison, variant.carry), timeouts, clients=clients
         ),
-        generator=on_threads(threads, with_spares(load, spares) if spares else load),
+        generator=on_threads(threads, with_spares(load, spares, clients.rules) if spares else load),
         readers=workload.readers if reads is None else beside,
         epilogue=on_threads([clients.first], epilogue),
         checkers=(*workload.checkers, *checkers),

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from cluster.requests import BAD_REPLY, Reply
 from cluster.worlds.run_settings import rules_of
-from cluster.worlds.world import World
+from cluster.worlds.world import Mailbox, World
 from harness.checkers.run.node_agreement import NEVER_AT_REST, differences
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
@@ -56,10 +55,17 @@ async def write_last(connections: Iterable[SystemConnection], limit_ns: int) -> 
     return False
 
 
-async def states_at_once(connections: Connections, limit_ns: int) -> dict[str, Reply]:
+async def states_at_once(world: World, connections: Connections, limit_ns: int) -> dict[str, Reply]:
     """Ask all nodes at the same time, so that work in the background changes little in between."""
-    asked = [one.invoke("local_state", (), limit_ns) for one in connections.values()]
-    return dict(zip(connections, await asyncio.gather(*asked), strict=True))
+    answers: Mailbox[tuple[str, Reply]] = world.mailbox()
+
+    async def ask(node: str) -> None:
+        answers.put((node, await connections[node].invoke("local_state", (), limit_ns)))
+
+    for node in connections:
+        world.spawn(ask(node))
+    replies = dict([await answers.get(None) for _ in connections])
+    return {node: replies[node] for node in connections}
 
 
 def comparison(replies: Mapping[str, Reply]) -> dict[str, Any]:

@@ -72,7 +72,7 @@ class ReplicaSteps:
         found: dict[str, Any] = {}
         while not self._signals.has_failed:
             late_ns = world.now_ns() - began_ns - limit_ns
-            replies = await states_at_once(connections, limit_ns)
+            replies = await states_at_once(world, connections, limit_ns)
             before, found = found, comparison({node: _as_state(replies[node]) for node in replies})
             found |= {"at_ns": began_ns, "waited_ns": world.now_ns() - began_ns}
             is_over = late_ns >= 0 and late_ns >= waiting.grace_ns(limit_ns)

@@ -160,7 +160,8 @@ def _past(node: str, compared: _Comparison, earlier: Sequence[_Comparison], run:
     """Return what `node` has gone through since it last agreed."""
     agreed = [one.time_ns for one in earlier if one.has_agreed and node in one.nodes]
     past = gone_through(node, max(agreed, default=0), compared.time_ns, run)
-    past += ["the install of a snapshot"] * (node in compared.installers)
+    if node in compared.installers:
+        past.append("the install of a snapshot")
     since = f"it last agreed at {agreed[-1] / _SECOND_NS:.1f} s" if agreed else "the start"
     return f"since {since}, {node} has had {', '.join(past) or 'no fault'}"
 
