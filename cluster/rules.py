@@ -79,6 +79,14 @@ class Rules:
     """Every system has a list of faults, with an entry for each file operation and child."""
     compares_at_calm = _Since(8)
     """Replicas are compared at every calm and under promises, and installs are observed."""
+    runs_as_in_production = _Since(8)
+    """Databases use UTF-8, `Node.run` has the node's variables, and a restart needs a condition."""
+    keeps_library_logs = _Since(8)
+    """What the libraries of clients log goes to ``clients.log``."""
+    masks_up_to_root = _Since(8)
+    """A simulation also masks the files of variables in the folders above the system's."""
+    knows_errors_of_node = _Since(8)
+    """An unhandled ``'error'`` event or the ``[cause]`` of an error can excuse an exit."""
 
     @property
     def is_outdated(self) -> bool:
@@ -89,6 +97,11 @@ class Rules:
     def newest_with_same_faults(self) -> "Rules":
         """The newest rules under which a seed draws the faults that it draws under these."""
         return Rules(NEWEST if self.version >= 7 else max(self.version, 4))
+
+    @property
+    def newest_with_same_preparation(self) -> "Rules":
+        """The newest rules under which nodes are prepared by the same commands as under these."""
+        return Rules(NEWEST if self.runs_as_in_production else 7)
 
 
 NEWEST_RULES: Final = Rules()

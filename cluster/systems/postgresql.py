@@ -49,7 +49,7 @@ _PREPARE = """
 set -e
 made=$(mktemp -d)
 trap 'rm -rf "$made"' EXIT
-initdb -D "$made/pg" -U postgres -A trust --locale=C --no-sync --wal-segsize=1
+initdb -D "$made/pg" -U postgres -A trust --locale=C -E UTF8 --no-sync --wal-segsize=1
 echo 'host all all all trust' >> "$made/pg/pg_hba.conf"
 printf '%s\n' "alter database template0 is_template false" "drop database template0" \
     "drop database postgres" | postgres --single -D "$made/pg" -F template1
@@ -105,7 +105,8 @@ class PostgreSQL(Shipped):
         self.promises = {"append": _PROMISES[self.options["isolation"]]}
 
     def prepare(self, node: Node) -> None:
-        node.run(["sh", "-c", _PREPARE, "sh", str(node.data)])
+        script = _PREPARE if self._uses_utf8 else _PREPARE.replace(" -E UTF8", "")
+        node.run(["sh", "-c", script, "sh", str(node.data)])
 
     def command(self, node: Node) -> Sequence[str]:
         commit = f"synchronous_commit={self.options['synchronous_commit']}"

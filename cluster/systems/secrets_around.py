@@ -8,6 +8,7 @@ import re
 import sys
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from cluster.masking.mask import Secrets
@@ -27,8 +28,10 @@ def secrets_around(
     *,
     kept: Collection[str] = (),
     with_shell: bool = True,
+    up_to_root: bool = True,
 ) -> Secrets:
-    """Return the secrets of the shell, and of the files of variables here and in `folder`.
+    """Return the secrets of the shell, and of the files of variables here, in `folder`, and above
+    both up to the root of their repository.
 
     `written` is the user's description of the program, which is stored and may name further files.
     The variables `kept` are no secrets.
@@ -36,8 +39,8 @@ def secrets_around(
     folders = {Path.cwd(), (folder or Path()).absolute()}
     words = {*re.findall(r"[\w.:/@+-]+", written), *re.findall(r"\w+", written)}
     variables = [*os.environ.items()] if with_shell else []
-    for file in _files_of_variables(folders, words):
-        variables += variables_in(file, {}, set()).items()
+    variables += _variables_in(folders, words)
+    variables += _variables_in(_above(folders)) if up_to_root else ()
     in_paths = {part for path in (*folders, Path(sys.prefix)) for part in path.parts}
     listed = {value for name, value in variables if name in kept}
     others = [(name, value) for name, value in variables if value not in listed]
@@ -51,26 +54,36 @@ def kept_variables(system: object) -> list[str]:
     return [*(getattr(system, "keep_variables", None) or ()), *in_file]
 
 
-def secrets_of_system(system: object, *, with_shell: bool = True) -> Secrets:
+def secrets_of_system(
+    system: object, *, with_shell: bool = True, up_to_root: bool = True
+) -> Secrets:
     """Return all that is known to be secret before a system, or its class, starts a node."""
     kept = kept_variables(system)
     if deployment := deployment_in(system):
         # Its files are sorted out already, but its clients have the whole shell.
         kept += deployment.variables
         shown = {one.value for one in deployment.taken if one.is_stored} | {*deployment.containers}
-        shell = [pair for pair in os.environ.items() if with_shell and pair[0] not in kept]
-        return secrets_of(system).joined(secrets_among(shell, shown))
-    around = secrets_around(*_source_of(system), kept=kept, with_shell=with_shell)
-    return around.joined(Secrets(tuple(_described_passwords(system))))
+        around = [*os.environ.items()] if with_shell else []
+        if up_to_root and deployment.files:
+            folder = Path(deployment.files[0]).parent
+            around += _variables_in(_above([folder]))
+            shown |= {*folder.parts}
+        others = [pair for pair in around if pair[0] not in kept]
+        return secrets_of(system).joined(secrets_among(others, shown))
+    found = secrets_around(
+        *_source_of(system), kept=kept, with_shell=with_shell, up_to_root=up_to_root
+    )
+    return found.joined(Secrets(tuple(_described_passwords(system))))
 
 
-def secrets_in_simulation(system: object) -> Secrets:
+def secrets_in_simulation(system: object, *, up_to_root: bool = True) -> Secrets:
     """The same for guests, which do not see the shell, though a build may put its keys in a file.
 
     Its other values could match by chance, and would change a replay in another shell.
     """
-    keys = filter(is_generated, secrets_of_system(system).passwords)
-    return secrets_of_system(system, with_shell=False).joined(Secrets(tuple(keys)))
+    secrets = partial(secrets_of_system, system, up_to_root=up_to_root)
+    keys = filter(is_generated, secrets().passwords)
+    return secrets(with_shell=False).joined(Secrets(tuple(keys)))
 
 
 def secrets_of_start(
@@ -109,10 +122,21 @@ def _described_passwords(system: object) -> Iterator[str]:
                 yield from passwords_of({}, command)
 
 
-def _files_of_variables(folders: Collection[Path], words: Collection[str]) -> set[Path]:
+def _above(folders: Collection[Path]) -> set[Path]:
+    """Libraries look for ``.env`` upwards. Outside a repository nothing says where to stop."""
+    found: set[Path] = set()
+    for folder in folders:
+        way = [folder.resolve(), *folder.resolve().parents]
+        root = next((at for at, one in enumerate(way) if os.path.exists(one / ".git")), 0)  # noqa: PTH110 - it never raises
+        found.update(way[1 : root + 1])
+    return found
+
+
+def _variables_in(folders: Collection[Path], words: Collection[str] = ()) -> list[tuple[str, str]]:
     # What follows ``{here}`` looks like an absolute path.
     named = [way for word in words if ".env" in word for way in (word, word.lstrip("/"))]
     found = {folder / way for folder in folders for way in named}
     for pattern in FILES_OF_VARIABLES:
         found.update(*(folder.glob(pattern) for folder in folders))
-    return {file for file in filter(os.path.isfile, found) if file.suffix not in _SAMPLES}
+    files = [file for file in filter(os.path.isfile, found) if file.suffix not in _SAMPLES]
+    return [pair for file in files for pair in variables_in(file, {}, set()).items()]

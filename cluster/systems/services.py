@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from contextvars import ContextVar
 
 from cluster.node_names import OWN, names_in, service_of
 from cluster.systems.compose.deployment import containers_of
-from cluster.systems.dependency import dependency, may_name_database
-from cluster.systems.system import Service, System
+from cluster.systems.dependency import Dependency, dependency, may_name_database
+from cluster.systems.system import Node, Service, System
+
+_ASKS_FOR_VARIABLES = ContextVar("asks_for_variables", default=False)
 
 
 def services_of(system: System | type[System]) -> Mapping[str, type[Service]]:
@@ -105,6 +108,21 @@ def methods_at(store: str, methods: Collection[str]) -> frozenset[str]:
     return frozenset(own or methods)
 
 
+def variables_for_commands(service: Service, node: Node) -> dict[str, str]:
+    """Return the variables for `Node.run`; none while `environment` still lacks what a command
+    makes, and none for a command of that method itself.
+    """
+    if _ASKS_FOR_VARIABLES.get():
+        return {}
+    before = _ASKS_FOR_VARIABLES.set(True)
+    try:
+        return dict(service.environment(node))
+    except Exception:  # noqa: BLE001 - if it stays, the start of the node reports it
+        return {}
+    finally:
+        _ASKS_FOR_VARIABLES.reset(before)
+
+
 def make_services(system: System) -> dict[str, Service]:
     """Return the services with the options of `system`, in the order in which they start."""
     further = {name: kind() for name, kind in services_of(system).items()}
@@ -112,4 +130,6 @@ def make_services(system: System) -> dict[str, Service]:
         service.options = system.options
         service.value_bytes, service.slow = system.value_bytes, system.slow
         service._probes_login = system._probes_login  # noqa: SLF001 - not for users
+        if isinstance(service, Dependency):
+            service.database._uses_utf8 = system._uses_utf8  # noqa: SLF001 - as above
     return {**further, OWN: system}

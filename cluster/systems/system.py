@@ -85,8 +85,8 @@ class Node:
         return tuple(node for node in self.nodes if node is not self)
 
     def run(self, command: Sequence[str]) -> None:
-        """Run a command on this node and wait until it ends. A failure ends the run with its
-        output.
+        """Run a command on this node, with the `Service.environment`, and wait until it ends. A
+        failure ends the run with its output.
         """
         self._runs([str(word) for word in command])
 
@@ -150,6 +150,8 @@ class Service(ABC):
     """The options of the system, with the values of the run."""
     _probes_login: bool = True
     """Reprise turns it off in replays of earlier releases; see `Protocol`."""
+    _uses_utf8: bool = True
+    """The same, for the databases that ship."""
     value_bytes: int = 0
     """The option of this name: the size to which a client should pad what it stores."""
     slow: bool = False
@@ -169,7 +171,7 @@ class Service(ABC):
         return ()
 
     def environment(self, node: Node) -> Mapping[str, str]:
-        """Return environment variables for the program."""
+        """Return environment variables for the program, and for the commands of `Node.run`."""
         return {}
 
     def after_start(self, node: Node) -> Any:

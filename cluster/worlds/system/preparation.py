@@ -2,27 +2,49 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
+from cluster.masking.mask import Secrets
 from cluster.node_names import by_service
 from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import make_services
-from cluster.systems.system import Node, Service, System
+from cluster.systems.secrets_around import secrets_of_start
+from cluster.systems.services import make_services, variables_for_commands
+from cluster.systems.system import Node, System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.system.calls import CallThread, call
-from cluster.worlds.system.hosts import SystemHost, SystemHosts
+from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.programs import note_command
 
 PREPARE_TIMEOUT_S = 120.0
 
 
-def make_slots(system: System, names: Sequence[str], hosts: SystemHosts) -> dict[str, NodeSlot]:
-    """Return the nodes with these names on `hosts`, which are open."""
+def make_slots(
+    system: System,
+    names: Sequence[str],
+    hosts: SystemHosts,
+    *,
+    mask: Callable[[Secrets], None] | None = None,
+) -> dict[str, NodeSlot]:
+    """Return the nodes with these names on `hosts`, which are open.
+
+    Their commands get the variables of their service only if there is a `mask` for its passwords.
+    """
     services = make_services(system)
-    slots = {}
+    slots: dict[str, NodeSlot] = {}
+
+    def run(name: str, command: Sequence[str]) -> None:
+        slot, variables = slots[name], {}
+        if mask and slot.container is None:
+            variables = variables_for_commands(slot.service, slot.node)
+            mask(secrets_of_start(system, (), variables))
+        note_command(system, command, variables.values())
+        words = hosts.command(command, slot.service.install)
+        timeout_s = max(PREPARE_TIMEOUT_S * slowness(), system.ready_timeout_s)
+        slot.host.run(words, user=slot.service.user, environment=variables, timeout_s=timeout_s)
+
     for its_name, members in by_service(names).items():
         service = services[its_name]
         for number, name in enumerate(members, 1):
@@ -34,7 +56,7 @@ def make_slots(system: System, names: Sequence[str], hosts: SystemHosts) -> dict
                 port=getattr(service, "node_ports", {}).get(name, service.port),
                 data=host.data,
                 folder=host.folder,
-                runs=partial(_run, system, service, hosts, host),
+                runs=partial(run, name),
                 writes=host.write,
             )
             slots[name] = NodeSlot(node, service, host, containers_of(system).get(name))
@@ -45,15 +67,6 @@ def make_slots(system: System, names: Sequence[str], hosts: SystemHosts) -> dict
     for slot in slots.values():
         slot.node.nodes, slot.node.services = nodes[slot.node.service], nodes
     return slots
-
-
-def _run(
-    system: System, service: Service, hosts: SystemHosts, host: SystemHost, command: Sequence[str]
-) -> None:
-    note_command(system, command)
-    words = hosts.command(command, service.install)
-    timeout_s = max(PREPARE_TIMEOUT_S * slowness(), system.ready_timeout_s)
-    host.run(words, user=service.user, timeout_s=timeout_s)
 
 
 async def prepare(slot: NodeSlot, thread: CallThread) -> None:

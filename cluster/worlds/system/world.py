@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Coroutine, Iterable, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -52,6 +52,7 @@ from cluster.worlds.system.declared_ports import PortWatch
 from cluster.worlds.system.dependencies import FirstStart, first_start_s
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
+from cluster.worlds.system.library_logs import library_logs_in
 from cluster.worlds.system.node import NodeSlot, matches
 from cluster.worlds.system.port_history import PortHistory
 from cluster.worlds.system.preparation import make_slots, prepare
@@ -106,7 +107,8 @@ class SystemWorld(Recovery):
 
     def run(self, main: Coroutine[Any, Any, None]) -> None:
         """See `WallTimeline`. However it ends, its errors, logs and disks are masked."""
-        with closing(self._secrets):
+        logs = library_logs_in(self._folder / "clients.log")
+        with closing(self._secrets), logs if self.rules.keeps_library_logs else nullcontext():
             try:
                 super().run(main)
             except BaseException as error:
@@ -155,7 +157,7 @@ class SystemWorld(Recovery):
         if containers_of(self.system):
             await self._prepare([*self._slots.values()])
             await FirstStart(
-                self.system, self._slots, self.start_together, self.disk_position
+                self.system, self._slots, self.start_together, self.disk_position, self.rules
             ).run()
         for name in self._start_order():
             slots = self._slots_of(name)
@@ -227,7 +229,8 @@ class SystemWorld(Recovery):
         return slot.host.log.open("rb")
 
     def _make_nodes(self) -> None:
-        self._slots.update(make_slots(self.system, self.nodes, self._hosts))
+        mask = self._mask if self.rules.runs_as_in_production else None
+        self._slots.update(make_slots(self.system, self.nodes, self._hosts, mask=mask))
         for name in by_service(self.nodes):
             self._leaderships[name] = Leadership(self._slots_of(name), self._record)
         for name, slot in self._slots.items():

@@ -14,6 +14,7 @@ import msgspec
 
 from cluster.backtraces import Crash
 from cluster.systems.secrets_around import secrets_of_start
+from cluster.systems.services import variables_for_commands
 from cluster.systems.system import Node, System
 from cluster.telling_line import is_error, signed_message, without_particulars
 from cluster.worlds.disks.crash_images.image_files import write_image
@@ -185,7 +186,10 @@ class SingleNode:
             await asyncio.sleep(MAINTENANCE_S)
 
     def _run(self, command: Sequence[str]) -> None:
-        self._host.run(find_program(command, self._system.install), user=self._system.user)
+        variables = variables_for_commands(self._system, self._node)
+        self._secrets.add(secrets_of_start(self._system, (), variables))
+        words = find_program(command, self._system.install)
+        self._host.run(words, user=self._system.user, environment=variables)
 
     def _start(self, tracebacks: Path | None = None) -> None:
         log = self._host.log

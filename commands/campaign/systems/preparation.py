@@ -21,7 +21,7 @@ from cluster.worlds.hosts.simulator.server import Ending
 from commands.campaign.systems.options import system_with_options
 from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
-from harness.scenario import Scenario, dump_scenario
+from harness.scenario import WORKLOAD_RULES, Scenario, dump_scenario
 
 _KEPT_MAX = 4
 _kept: dict[str, Preparation] = {}
@@ -69,13 +69,15 @@ def preparation_of(
         return None
     shared = {*kind.options, VERSIONS, FIRST_VERSIONS} - {*kind.draws}
     options = {name: scenario.options[name] for name in sorted(shared & {*scenario.options})}
+    if (rules := run.rules.newest_with_same_preparation).is_outdated:
+        options[WORKLOAD_RULES] = rules.version
     plain = Scenario(workload="set", system=scenario.system, world=scenario.world, seed=0)
     plain = msgspec.structs.replace(plain, nodes=scenario.nodes, options=options)
     key = f"{os.getpid()} {os.getenv('PATH')} {moves} {dump_scenario(plain)}"
     with _lock:
         found = _kept.pop(key, None)
         if not (found and found.is_current()):
-            # It has the newest rules, under which the file of an old run may mean another class.
+            # It has newer rules, under which the file of an old run may mean another class.
             system = system_with_options(kind, plain) if run.rules.reads_stacks else None
             found = Preparation(resolve(plain, system), simulate)
         _kept[key] = found

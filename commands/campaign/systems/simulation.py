@@ -167,9 +167,10 @@ def _simulate(
     with world_errors():
         images = images_for(containers_of(system))
     mask = secrets_of_system(system).mask()
+    secrets = secrets_in_simulation(system, up_to_root=run.rules.masks_up_to_root)
     task = runner.Task(
         deployment=deployment,
-        secrets=secrets_in_simulation(system) if run.rules.masks_all_secrets else Secrets(),
+        secrets=secrets if run.rules.masks_all_secrets else Secrets(),
         scenario=scenario,
         recorded=recorded or {},
         load=load,

@@ -196,3 +196,14 @@ def test_only_an_exit_that_docker_follows_with_a_start_is_excused(
     assert excuses(6) is is_excused
     assert excuses(5)
     assert excuses(6, was_struck=True)
+
+
+@pytest.mark.parametrize(("rules", "is_excused"), [(7, True), (8, False)])
+def test_a_restart_policy_without_a_condition_excuses_no_exit(rules, is_excused):
+    """Compose never starts such a service again, and the policy overrides `restart`."""
+    keys = {"restart": "always", "deploy": {"restart_policy": {"delay": "1s"}}}
+    system = stack({"db": REDIS, "worker": {"command": "work", **keys}})
+    ending = Stopped(at_ns=1, node="worker", incarnation=1, cause="error", exit_code=1)
+    scenario = Scenario(workload="set", nodes=1, options={WORKLOAD_RULES: rules})
+
+    assert RulesOfRun(resolve(scenario, system)).may_excuse(ending, "", [ending]) is is_excused

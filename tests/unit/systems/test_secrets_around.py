@@ -12,7 +12,11 @@ from cluster.masking.mask import Mask, Secrets
 from cluster.masking.recognition import passwords_of
 from cluster.masking.variables import secrets_among
 from cluster.systems.described import described
-from cluster.systems.secrets_around import secrets_of_start, secrets_of_system
+from cluster.systems.secrets_around import (
+    secrets_in_simulation,
+    secrets_of_start,
+    secrets_of_system,
+)
 from cluster.worlds.masked_folder import masking
 from cluster.worlds.system.node import NodeSlot
 
@@ -99,3 +103,19 @@ def test_an_episode_finds_a_line_with_and_without_its_stars(tmp_path, pattern):
 
     with masking(tmp_path, Secrets(values=("ring-0-a",)), ()):
         assert NodeSlot.find_log_line(slot, 0, pattern, unmasked=True) == ("joined ***", 19)
+
+
+def test_files_of_variables_count_up_to_the_root_of_the_repository(tmp_path, monkeypatch):
+    """Not above it, and not without one. A simulation under earlier rules does not know them."""
+    (folder := tmp_path / "shop/api/tests").mkdir(parents=True)
+    monkeypatch.chdir(folder)
+    monkeypatch.setattr(os, "environ", {})
+    for one in folder.parents[:3]:
+        (one / ".env").write_text(f"A=dummy-of-the-{one.name}")
+    system = described('[system]\ncommand = ["serve"]\nprotocol = "redis"', folder / "shop.toml")
+    assert secrets_of_system(system) == Secrets()
+
+    (tmp_path / "shop/.git").touch()
+
+    assert secrets_of_system(system).values == ("dummy-of-the-api", "dummy-of-the-shop")
+    assert secrets_in_simulation(system, up_to_root=False) == Secrets()
