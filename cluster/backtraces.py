@@ -176,7 +176,7 @@ _THROWN: Final = re.compile(
     r"|^[\w.$]*(?:Error|Exception|error)(?: \[\w+\])?(?::.*)?$"
 )
 _AT: Final = re.compile(r"\s+(?:at |\.\.\. \d+ )")
-_BEFORE_CAUSE: Final = re.compile(r"\s(?! *\[cause\])")
+_BEFORE_CAUSE: Final = re.compile(r"\s(?! *\[cause\])|Emitted 'error' event ")
 _JAVA_FRAME: Final = re.compile(r"\s+at (?:\S*/)?([\w.$<>]+)\(")
 _NODE_FRAME: Final = re.compile(r"\s+at (?:async )?(?:(.+?)(?: \[as \S+\])? \()?(.*)")
 

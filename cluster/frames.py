@@ -48,18 +48,19 @@ def of_python(function: str, file: str) -> Frame:
     return Frame(function, _owner(file, language=language, package=r"/(?:site|dist)-packages/"))
 
 
-_GO_LIBRARY: Final = (
+GO_LIBRARY: Final = (
     r"^(?:archive|bufio|bytes|compress|container|context|crypto|database|encoding|errors|fmt|hash"
     r"|html|internal|io|iter|log|maps|math|net|os|path|reflect|regexp|runtime|slices|sort|strconv"
     r"|strings|sync|syscall|testing|text|time|unicode)[./]"
 )
+"""How the functions of Go's standard library begin."""
 _GO_PACKAGE: Final = r"@v\d|/vendor/|^go\.uber\.org/zap|\.Panic(?:f|ln)?\t"
 
 
 def of_go(function: str, file: str) -> Frame:
     """Return a frame of Go, whose `file` begins with a tab."""
     name = re.sub(r"\.(?:func|gowrap|deferwrap)?\d+\b|-range\d+|\[\.\.\.\]|[(*)]", "", function)
-    owner = _owner(function + file, language=_GO_LIBRARY, package=_GO_PACKAGE)
+    owner = _owner(function + file, language=GO_LIBRARY, package=_GO_PACKAGE)
     return Frame(name.rpartition("/")[2], owner)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from cluster.telling_line import telling_line
+from cluster.telling_line import NODE_EVENT, telling_line
 
 _REPORTS: Final = (
     r"(?:ERROR|WARNING): (?!Leak)\w+Sanitizer: (?!thread leak)|Sanitizer:DEADLYSIGNAL",
@@ -44,6 +44,8 @@ _MISTAKE: Final = re.compile(
     r"\b(?:Attribute|Type|Name|Key|Index|UnboundLocal|Assertion|Reference)Error\b|NullPointer"
 )
 """Such an error may name a connection, but it is about the code that handles one."""
+_NODE_CAUSE: Final = re.compile(r"^ +\[cause\]: (.*)", re.MULTILINE)
+"""``fetch`` raises a TypeError, whatever has gone wrong."""
 _BETWEEN_WORDS: Final = re.compile(r"(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])|_")
 
 
@@ -52,9 +54,16 @@ def reports_corruption(output: str) -> bool:
     return bool(_REPORT.search(output) or _UNDEFINED.search(_error_in(output)))
 
 
-def blames_connection(output: str) -> bool:
-    """Return whether the error is a broken connection or a timeout."""
+def blames_connection(output: str, *, knows_node: bool = True) -> bool:
+    """Return whether the error, or in Node its cause, is a broken connection or a timeout."""
     error = _error_in(output)
+    below = output.rpartition(error)[2] if error and error in output else ""
+    if not knows_node:
+        return _is_about_connection(error) and NODE_EVENT not in below
+    return any(map(_is_about_connection, [error, *_NODE_CAUSE.findall(below)]))
+
+
+def _is_about_connection(error: str) -> bool:
     words = _BETWEEN_WORDS.sub(" ", error)
     return bool(_CONNECTION_ERROR.search(words)) and not _MISTAKE.search(error)
 

@@ -193,7 +193,7 @@ class Recovery(Members):
         client, server = self._shared.owner(slot.node.name), self._shared.owner(node)
         return (
             client != server
-            and blames_connection(_last_output(slot))
+            and blames_connection(_last_output(slot), knows_node=self.rules.knows_errors_of_node)
             and self._hosts.network.has_lost_touch(client, server)
         )
 

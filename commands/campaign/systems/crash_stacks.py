@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -100,6 +101,7 @@ def _why_no_lines(call: ArmedCall) -> str:
     return (
         f"{program} has no debug information; "
         "lines need Python, or a compiled program that is built with -g and not stripped"
+        + ("" if shutil.which("llvm-addr2line") else "; Go 1.25 and later need the package llvm")
     )
 
 

@@ -20,7 +20,8 @@ from tempfile import NamedTemporaryFile
 from cluster.worlds.disks.recording.source_lines import SourceLine
 from cluster.worlds.hosts.simulator.armed_calls import ArmedCall
 
-_PYTHON = re.compile(rb"/(lib)?python\d[\d.]*[a-z]?(\.so[\d.]*)?$", re.MULTILINE)
+_PYTHON = re.compile(rb"/(lib)?python(\d[\d.]*[a-z]?)?(\.so[\d.]*)?$", re.MULTILINE)
+"""A copy in a virtual environment has no version in its name."""
 _TIMEOUT_S = 10
 
 

@@ -12,22 +12,23 @@ from struct import error as StructError  # noqa: N812 - it is a class
 from struct import unpack_from
 from typing import NamedTuple
 
+from cluster.frames import GO_LIBRARY
 from cluster.worlds.disks.recording.native_stacks import unwinder
 from cluster.worlds.disks.recording.operations import Stack
 
 _RUNTIME = re.compile(
-    r"/(ld-|lib(c|pthread|stdc\+\+|c\+\+|gcc_s)[.-]|(lib)?python\d|lib-dynload/|reprise_child)"
+    r"/(ld-|lib(c|pthread|stdc\+\+|c\+\+|gcc_s)[.-]|(lib)?python(\d|$)|lib-dynload/|reprise_child)"
     r"[^/]*$"
 )
 """Program files that only pass a call on."""
 _LIBRARY_SOURCE = re.compile(
     r"^/rustc/|^library/(std|core|alloc)/|^/usr/include/|/sysdeps/|^<"
-    r"|/lib/python[\d.]+/(?!site-packages|dist-packages)"
+    r"|/lib(64)?/python[\d.]+t?/(?!site-packages|dist-packages)"
 )
 """Sources of standard libraries."""
-_GO_LIBRARY = re.compile(
-    r"(syscall|runtime|os|io|bufio|fmt|bytes|sync|encoding|compress|internal|golang\.org/x/sys)[./]"
-)
+_GO_LIBRARY = re.compile(rf"{GO_LIBRARY}|(vendor/)?golang\.org/x/(sys|net|crypto)/|mime[./]")
+_GO_NOTE = b"\4\0\0\0Go\0\0"
+"""Go's linker puts the id of the build into the first page of a program."""
 _OURS = os.path.realpath(f"{__file__}/../../../../..")
 _OUR_FILES = tuple(f"{_OURS}/{one}" for one in ("commands/", "cluster/", "reprise_"))
 _PYTHON_LINE = re.compile(r'File "(.*)", line (\d+) in (.*)')
@@ -122,7 +123,7 @@ def lines_at(file: str, positions: list[int]) -> dict[int, list[SourceLine]]:
     with suppress(OSError, StructError, subprocess.SubprocessError):
         by_address = {_address(file, one): one for one in positions}
         # Twice: at first addr2line gives an inlined function of Go the name of its caller.
-        words = ["addr2line", "-a", "-f", "-i", "-C", "-e", file, *2 * [*map(hex, by_address)]]
+        words = [_reader_of(file), "-a", "-f", "-i", "-C", "-e", file, *2 * [*map(hex, by_address)]]
         done = subprocess.run(words, capture_output=True, check=True, timeout=_TIMEOUT_S)
         for block in f"\n{done.stdout.decode(errors='replace')}".split("\n0x")[1:]:
             address, *rows = block.splitlines()
@@ -135,6 +136,13 @@ def lines_at(file: str, positions: list[int]) -> dict[int, list[SourceLine]]:
                 if number.isdecimal() and int(number) and not is_library:
                     lines.append(SourceLine(source, int(number), _short_name(function)))
     return found
+
+
+def _reader_of(file: str) -> str:
+    """GNU's addr2line finds no lines in the DWARF 5 that Go writes since 1.25."""
+    with open(file, "rb") as opened:
+        is_go = _GO_NOTE in opened.read(4096)
+    return (is_go and shutil.which("llvm-addr2line")) or "addr2line"
 
 
 def _address(file: str, position: int) -> int:
