@@ -109,6 +109,8 @@ def never_synced(shown: Sequence[Numbered], records: Iterable[Numbered]) -> dict
     written: dict[tuple[str, str], list[int]] = {}
     syncing: dict[tuple[str, str], int] = {}
     """Node and file -> how many of its `written` are older than the last sync that has begun."""
+    failed: dict[str, list[int]] = {}
+    """Node -> its writes whose sync has failed; no later sync stores them."""
     lost: dict[int, int] = {}
     for at_us, number, call in records:
         if not isinstance(call, DiskCall):
@@ -118,6 +120,8 @@ def never_synced(shown: Sequence[Numbered], records: Iterable[Numbered]) -> dict
             written.setdefault(file, []).append(number)
         elif call.operation == "sync_begins":
             syncing[file] = len(written.get(file, ()))
+        elif call.operation == "fsync_failed":
+            failed.setdefault(call.node, []).extend(written.pop(file, ()))
         elif call.operation == "fsync" and file in written:
             del written[file][: syncing.pop(file, None)]
         elif call.operation in ("rename", "unlink"):
@@ -125,5 +129,6 @@ def never_synced(shown: Sequence[Numbered], records: Iterable[Numbered]) -> dict
             syncing.pop(file, None)
         elif call.operation in ("power_loss", "settled"):
             numbers = [one for key in [*written] if key[0] == call.node for one in written.pop(key)]
-            lost |= dict.fromkeys(numbers if call.operation == "power_loss" else (), at_us)
+            if call.operation == "power_loss":
+                lost |= dict.fromkeys([*numbers, *failed.pop(call.node, ())], at_us)
     return lost

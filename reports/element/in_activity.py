@@ -121,6 +121,8 @@ class _Fates:
         self._unsynced: set[Step] = set()
         self._covered: set[Step] = set()
         """A sync covers only what was written before it began."""
+        self._failed_ns: dict[Step, int] = {}
+        """What a failed sync should have stored is lost to later syncs too."""
 
     def watch(self, write: DiskCall, step: Step) -> None:
         self._written.setdefault((write.node, write.path), {})[step] = write.offset
@@ -131,8 +133,11 @@ class _Fates:
         writes = self._written.get(file, {})
         if call.operation == "sync_begins":
             self._covered.update(writes)
+        elif call.operation == "fsync_failed":
+            for step in self._unsynced & writes.keys():
+                self._failed_ns.setdefault(step, call.at_ns)
         elif call.operation == "fsync":
-            for step in self._unsynced & self._covered & writes.keys():
+            for step in (self._unsynced & self._covered & writes.keys()) - self._failed_ns.keys():
                 self._settle(step, f"synced {duration_phrase(call.at_ns - step.at_ns)} later")
         elif call.operation in _REMOVALS:
             self._remove(writes, call)
@@ -149,17 +154,19 @@ class _Fates:
 
     def _settle_disk(self, call: DiskCall) -> None:
         for step in [one for one in self._unsynced if one.node == call.node]:
-            if call.operation == "settled":
-                self._settle(step, f"stored with the whole disk at {time_phrase(call.at_ns)}")
-            else:
+            if call.operation == "power_loss":
                 self._settle(step, f"not synced at the power loss at {time_phrase(call.at_ns)}")
                 step.lost_ns = call.at_ns
+            elif step not in self._failed_ns:
+                self._settle(step, f"stored with the whole disk at {time_phrase(call.at_ns)}")
 
     def _settle(self, step: Step, fate: str) -> None:
         if step in self._unsynced:
             self._unsynced.remove(step)
+            if step in self._failed_ns:
+                fate = f"its sync failed at {time_phrase(self._failed_ns[step])}"
             step.text += f"; {fate}"
 
     def end(self) -> None:
-        for step in self._unsynced:
-            step.text += "; not synced"
+        for step in [*self._unsynced]:
+            self._settle(step, "not synced")

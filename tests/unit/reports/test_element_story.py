@@ -101,6 +101,9 @@ def test_overdue_work_has_its_episode_and_the_last_words_of_the_silent_node(begu
         ("write sync_begins fsync power_loss", "synced 2 ms later"),
         ("sync_begins write fsync power_loss", "not synced at the power loss at 0.104 s"),
         ("write", "not synced"),
+        ("write fsync_failed sync_begins fsync power_loss", "its sync failed at 0.102 s"),
+        ("write sync_begins fsync_failed", "its sync failed at 0.103 s"),
+        ("fsync_failed write sync_begins fsync", "synced 2 ms later"),
         ("write sync_begins fsync truncate", "synced 2 ms later; cut off the file at 0.104 s"),
     ],
 )

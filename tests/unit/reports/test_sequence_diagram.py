@@ -64,6 +64,13 @@ def test_messages_and_disk_calls_stand_between_the_lines_of_the_finding(tmp_path
         ([call(102, "sync_begins"), call(103, "write"), call(105, "fsync")], True),
         ([call(103, "write"), call(104, "sync_begins")], True),
         (
+            [
+                *(call(103, "write"), call(104, "fsync_failed")),
+                *(call(105, "sync_begins"), call(106, "fsync")),
+            ],
+            True,
+        ),
+        (
             [call(103, "write"), call(104, "sync_begins", "other"), call(105, "fsync", "other")],
             True,
         ),
