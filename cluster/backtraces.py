@@ -13,19 +13,25 @@ from typing import Final, NamedTuple
 
 from cluster import frames
 from cluster.frames import Frame, place_among
-from cluster.log_record import plain_text
+from cluster.log_record import plain_text, read_record
 
 _LINE_MAX: Final = 4000
 _MESSAGE_ROWS_MAX: Final = 20
 """How far the frames may be from the first line of their error."""
 _MARGIN: Final = re.compile(r"^(?:[\d:]{8} )?(?:[\w.-]+\d)? +\|(?: |$)")
 """What foreman and its kind put before each line, and Python before those of a group of errors."""
-_OF_A_SUPERVISOR: Final = re.compile(
+_FAILED_START: Final = re.compile(
     r"Worker failed to boot|App failed to load|Application startup failed|unable to load app"
+)
+"""A server says so after it has caught and printed the error that ends its application."""
+_OF_A_SUPERVISOR: Final = re.compile(
+    rf"{_FAILED_START.pattern}"
     r"|\b(?i:worker|child|process)\b.{0,60}\b(?:died|exited|crashed)\b|\bapp crashed\b"
     r"|^npm (?:ERR!|error) |ELIFECYCLE|\bgave up: |returned non-zero exit status"
 )
 """Such a line only tells that another process has failed."""
+_LAST_ROWS: Final = 30
+"""How far the backtrace of a dead child may be from the line of its supervisor."""
 
 
 class Crash(NamedTuple):
@@ -41,49 +47,68 @@ class _Report(NamedTuple):
     rows: range
     error: str
     stack: list[Frame]
+    is_uncaught: bool = True
+    """Whether it has ended its process."""
+
+    @property
+    def crash(self) -> Crash:
+        return Crash(self.error, place_among(self.stack))
 
     def wrapped_in(self, outer: _Report) -> _Report:
         """Return one report for both. The `outer` frames count if this has none of the user's."""
         rows = range(min(self.rows.start, outer.rows.start), max(self.rows.stop, outer.rows.stop))
-        return _Report(rows, self.error, self.stack + outer.stack)
+        return _Report(rows, self.error, self.stack + outer.stack, outer.is_uncaught)
 
 
 def crashes_by_row(output: str) -> dict[int, Crash]:
     """Return the crash that each line of a backtrace belongs to, by the number of the line."""
-    return _crashes(_rows(output))
+    crashes: dict[int, Crash] = {}
+    for report in _reports(_rows(output)):
+        crashes |= dict.fromkeys(report.rows, report.crash)
+    return crashes
 
 
 def crash_behind(line: str, output: str) -> Crash | None:
     """Return the crash for which the telling `line` of a program's last `output` stands.
 
-    Any other backtrace is of an error that the program has survived, unless `line` is that of a
-    supervisor.
+    If `line` is that of a supervisor, this is the crash that has just ended its child. Any other
+    backtrace is of an error that the program has survived.
     """
     rows = _rows(output)
-    crashes, line = _crashes(rows), _MARGIN.sub("", line).removeprefix("| ").strip()
-    last_first = [(rows[at].strip(), crashes[at]) for at in sorted(crashes, reverse=True)]
+    reports, line = _reports(rows), _MARGIN.sub("", line).removeprefix("| ").strip()
+    by_row = {at: report for report in reports for at in report.rows}
     # A telling line may have the next line or a statement appended.
-    told = (one for row, one in last_first if row == line or _is_continued(row, line))
-    own = next(told, None)
-    if not _OF_A_SUPERVISOR.search(own.error if own else line):
-        return own
-    return next((one for _, one in last_first if not _OF_A_SUPERVISOR.search(one.error)), own)
+    told = [at for at, row in enumerate(map(str.strip, rows)) if _is_told(row, line)]
+    own = next((by_row[at] for at in reversed(told) if at in by_row), None)
+    words = own.error if own else line
+    if told and _OF_A_SUPERVISOR.search(words):
+        end = own.rows.start if own else told[-1]
+        near = (by_row[at] for at in range(end, end - _LAST_ROWS, -1) if at in by_row)
+        child = next((one for one in near if not _OF_A_SUPERVISOR.search(one.error)), None)
+        if child and (child.is_uncaught or _FAILED_START.search(words)):
+            return child.crash
+    return own.crash if own else None
 
 
-def _is_continued(row: str, line: str) -> bool:
-    return (row.endswith(":") or row == "AssertionError") and line.startswith(row)
+def after_caught_error(output: str) -> str:
+    """Return the output after the last backtrace, if that has not ended a process; else ``""``."""
+    rows = _rows(output)
+    last = max(_reports(rows), key=lambda report: report.rows.stop, default=None)
+    return "\n".join(rows[last.rows.stop :]) if last and not last.is_uncaught else ""
+
+
+def _is_told(row: str, line: str) -> bool:
+    return row == line or ((row.endswith(":") or row == "AssertionError") and line.startswith(row))
 
 
 def _rows(output: str) -> list[str]:
     return [_MARGIN.sub("", plain_text(row[:_LINE_MAX]).rstrip()) for row in output.split("\n")]
 
 
-def _crashes(rows: Sequence[str]) -> dict[int, Crash]:
-    crashes: dict[int, Crash] = {}
-    for read in (_java_and_node, _python, _go, _rust, _sanitizers, _c_asserts):
-        for report in read(rows):
-            crashes |= dict.fromkeys(report.rows, Crash(report.error, place_among(report.stack)))
-    return crashes
+def _reports(rows: Sequence[str]) -> list[_Report]:
+    """Of two that share a row, the later one counts."""
+    readers = (_java_and_node, _python, _go, _rust, _sanitizers, _c_asserts)
+    return [report for read in readers for report in read(rows)]
 
 
 def _end(rows: Sequence[str], at: int, pattern: re.Pattern[str]) -> int:
@@ -124,15 +149,29 @@ def _python(rows: Sequence[str]) -> list[_Report]:
         error = f"{rows[end]}: {statement}" if rows[end] == "AssertionError" else rows[end]
         above = "\n".join(rows[max(0, at - 2) : at])
         start = at - 1 if "Exception in thread " in above.rpartition("\n")[2] else at
-        report = _Report(range(start, end + 1), error, stack)
+        report = _Report(range(start, end + 1), error, stack, _is_from_the_top(rows[at:end]))
         # A handler that fails by accident has a bug of its own, whatever it was handling.
         is_passed_on = "During handling of the above" in above and _raises(rows[at:end])
         if reports and ("was the direct cause of" in above or is_passed_on):
             report = reports.pop().wrapped_in(report)
         elif reports and "+-+---" in above:  # the first error of a group
             report = report.wrapped_in(reports.pop())
+        elif reports and "During handling of the above" in above:
+            first = reports[-1].rows.start
+            if "Exception in thread " in rows[first]:  # the accident is what ends that thread
+                report = report._replace(rows=range(first, end + 1))
+        # A logger prints a caught error below its own record.
+        heading = rows[report.rows.start - 1] if report.rows.start else ""
+        if read_record(heading).level in ("warning", "error"):
+            report = report._replace(is_uncaught=False)
         reports.append(report)
     return reports
+
+
+def _is_from_the_top(traceback: Sequence[str]) -> bool:
+    """A traceback begins in the function that has caught its error, or where its process began."""
+    outermost = next(filter(None, map(_PYTHON_FRAME.match, traceback)), None)
+    return not outermost or outermost[2] in ("<module>", "_run_module_as_main", "_bootstrap")
 
 
 def _raises(traceback: Sequence[str]) -> bool:
@@ -191,7 +230,10 @@ def _java_and_node(rows: Sequence[str]) -> list[_Report]:
             elif node := _NODE_FRAME.match(row):
                 stack.append(frames.of_node(node[1] or "", node[2]))
         end = _end(rows, first, _BEFORE_CAUSE)
-        report = _Report(range(at, end), head["root"] or head[0], stack)
+        is_uncaught = head[0].startswith('Exception in thread "main"') or any(
+            row.startswith("Node.js v") for row in rows[end : end + _MESSAGE_ROWS_MAX]
+        )
+        report = _Report(range(at, end), head["root"] or head[0], stack, is_uncaught)
         if head["cause"] and reports and reports[-1].rows.stop == at:
             report = report.wrapped_in(reports.pop())
         reports.append(report)

@@ -16,6 +16,7 @@ from enum import IntEnum
 from itertools import pairwise, takewhile
 from typing import NamedTuple
 
+from cluster.backtraces import after_caught_error
 from cluster.log_record import LogRecord, plain_text, read_record
 from cluster.random_tokens import without_tokens
 
@@ -106,11 +107,12 @@ _TROUBLE = _any_of(
 )
 
 
-def telling_line(output: str) -> str:
+def telling_line(output: str, *, counts_caught: bool = False) -> str:
     """Return the line that tells the error, from the last `output` of a program that has failed.
 
     The line is verbatim, but for colours. A message that stands in two lines is joined. Pass the
-    output of one start only; for none, the result is ``""``.
+    output of one start only; for none, the result is ``""``. With `counts_caught`, an error that
+    the program has caught and logged outweighs a plain sentence after it.
     """
     rows = [plain_text(row[:_LINE_MAX]).rstrip() for row in output.splitlines()[-_LINES_MAX:]]
     rows = _REASONS.sub(": ", "\n".join(filter(None, rows))).splitlines()
@@ -123,6 +125,13 @@ def telling_line(output: str) -> str:
         # With no error above them, indented lines are a list of findings and no backtrace.
         listed = (row.strip() for row in reversed(rows[-_NEAR_LINES:]) if row[0].isspace())
         return next((one for one in listed if one.count(" ") > 1 and is_error(one)), best.text)
+    # A program that goes on to a sentence of its own has survived the error that it caught.
+    last = near[-1]
+    is_sentence = last.weight == _Weight.PLAIN and last.text.count(" ") > 1
+    if is_sentence and best.weight == _Weight.ERROR and not counts_caught:
+        rest = after_caught_error(output)
+        if last.text in rest:
+            return telling_line(rest)
     return best.text
 
 

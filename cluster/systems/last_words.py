@@ -70,4 +70,4 @@ def _is_about_connection(error: str) -> bool:
 
 def _error_in(output: str) -> str:
     """Leaks are looked for after the program has chosen to end."""
-    return telling_line(_LEAKS.split(output, maxsplit=1)[0])
+    return telling_line(_LEAKS.split(output, maxsplit=1)[0], counts_caught=True)

@@ -28,11 +28,9 @@ _SPELT_COLOUR = re.compile(rb"(?:\\u001[bB]|\\x1[bB]|\\033|#033)\[[0-9;]*m")
 """A colour as JSON and syslog write it."""
 _CONTROLS = bytes([*range(9), *range(11, 32), 127])
 _SPACES = bytes.maketrans(_CONTROLS, b" " * len(_CONTROLS))
+_EXCEPTION = re.compile(r"\b(\w+(?:Error|Exception|\.error)(?::.*)?)$")
 _PYTHON_THREAD = re.compile(
-    (
-        rf"({UNCAUGHT}.{{0,200}}:)(?=[ \"'}}]*\n(?:.*\n"
-        r"){1,100}?.{0,200}?\b(\w+(?:Error|Exception|\.error)(?::.*)?)$)"
-    ),
+    rf"({UNCAUGHT}.{{0,200}}:)(?=[ \"'}}]*\n(?:.*\n){{1,100}}?.{{0,200}}?{_EXCEPTION.pattern})",
     re.MULTILINE,
 )
 """Python names the thread that an exception ended before the stack, and the exception after it."""
@@ -121,7 +119,13 @@ def _lines(block: bytes) -> list[str]:
     """
     text = block.decode(errors="replace")
     if UNCAUGHT in text:
-        text = _PYTHON_THREAD.sub(r"\1 \2", text)
+        # The first exception below the thread's name may be one that it was only handling.
+        rows = text.split("\n")
+        for at, crash in crashes_by_row(text).items():
+            is_heading = UNCAUGHT in rows[at] and rows[at].rstrip().endswith(":")
+            if is_heading and (exception := _EXCEPTION.search(crash.error)):
+                rows[at] = f"{rows[at].rstrip()} {exception[0]}"
+        text = _PYTHON_THREAD.sub(r"\1 \2", "\n".join(rows))
     return [*map(str.strip, text.split("\n"))]
 
 

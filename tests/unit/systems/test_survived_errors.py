@@ -1,0 +1,97 @@
+"""An error that a program has survived explains neither its exit nor the end of a thread."""
+
+import io
+
+import pytest
+
+from cluster.backtraces import crash_behind
+from cluster.systems.last_words import blames_connection
+from cluster.systems.log_errors import LOG_ERRORS
+from cluster.telling_line import telling_line
+from cluster.worlds.system.log_search import find_matches
+
+RESET = "ConnectionResetError: [Errno 104] Connection reset by peer"
+DIED = "RuntimeError: worker thread died"
+CHILD_FAILED = "subprocess.CalledProcessError: Command 'work' returned non-zero exit status 1."
+DURING = "\nDuring handling of the above exception, another exception occurred:\n\n"
+THREAD = "Exception in thread Thread-1 (relay):\n"
+IN_NODE = "Error: no row\n    at load (/app/a.js:1:1)\n"
+
+
+def traceback(outermost, error, statement="work()"):
+    frame = f'  File "/app/a.py", line 3, in {outermost}\n    {statement}\n'
+    return f"Traceback (most recent call last):\n{frame}{error}\n"
+
+
+def cause_of(log):
+    line = telling_line(log)
+    crash = crash_behind(line, log)
+    return crash.error if crash else line
+
+
+SURVIVED = {
+    "caught in a function": traceback("handle", RESET),
+    "logged at the top": "ERROR no settings\n" + traceback("<module>", RESET),
+    "in a chain": traceback("read", "KeyError: 1") + DURING + traceback("handle", RESET),
+    "of a thread": THREAD + traceback("_bootstrap_inner", RESET),
+    "of a child long ago": traceback("<module>", RESET) + "INFO served\n" * 40,
+    "in Node": IN_NODE,
+    "in Java": "ERROR no settings\njava.io.IOException: gone\n\tat a.B.c(B.java:1)\n",
+}
+
+
+@pytest.mark.parametrize("survived", SURVIVED)
+@pytest.mark.parametrize(
+    ("end", "cause"),
+    [
+        (traceback("<module>", DIED), DIED),
+        (traceback("<module>", CHILD_FAILED), CHILD_FAILED),
+        ("ERROR the worker has died\n", "ERROR the worker has died"),
+        ("another desk is already running\n", "another desk is already running"),
+    ],
+    ids=["own error", "failed child", "supervisor", "sentence"],
+)
+def test_an_exit_is_explained_by_its_last_words(survived, end, cause):
+    """Otherwise to accept one of these exits would accept them all."""
+    assert cause_of(SURVIVED[survived] + end) == cause
+
+
+@pytest.mark.parametrize(
+    ("log", "cause"),
+    [
+        (traceback("<module>", "KeyError: 1") + traceback("<module>", CHILD_FAILED), "KeyError: 1"),
+        (traceback("_bootstrap", "KeyError: 1") + "ERROR worker 3 died\n", "KeyError: 1"),
+        (traceback("run", "KeyError: 1") + "ERROR Application startup failed\n", "KeyError: 1"),
+        (f"{IN_NODE}\nNode.js v22.1.0\nnpm error command failed here\n", "Error: no row"),
+        (traceback("<module>", "KeyError: 1") + "removed the lock file\n", "KeyError: 1"),
+        (traceback("main", "KeyError: 1") + "giving up\n", "KeyError: 1"),
+    ],
+    ids=["child", "forked child", "failed start", "npm", "cleanup", "farewell"],
+)
+def test_the_error_that_ends_a_process_or_its_child_is_the_cause(log, cause):
+    """What follows it is the same for every bug."""
+    assert cause_of(SURVIVED["caught in a function"] + log) == cause
+
+
+def test_a_program_may_give_up_in_its_own_words_after_a_lost_connection():
+    """Its signature has these words, but an outage can still be why it has ended."""
+    assert blames_connection(traceback("main", RESET) + "the worker stops now\n")
+
+
+@pytest.mark.parametrize(
+    ("error", "statement", "is_reported"),
+    [
+        ("NameError: name 'booking' is not defined", "log(booking)", True),
+        ("RuntimeError: the peer is gone", "raise RuntimeError(words)", False),
+        ("BrokenPipeError: [Errno 32] Broken pipe", "reply()", False),
+    ],
+)
+def test_a_thread_is_judged_by_the_error_that_ends_it(error, statement, is_reported):
+    """An accident in the handler is a bug; to pass the error on is none."""
+    text = THREAD + traceback("send", RESET) + DURING
+    log = (text + traceback("_bootstrap_inner", error, statement)).encode()
+
+    matches = [*find_matches(io.BytesIO(log), len(log), [*LOG_ERRORS])]
+
+    expected = [(f"{THREAD.strip()} {error}", error)] if is_reported else []
+    assert [(one.line, one.crash.error) for one in matches] == expected
