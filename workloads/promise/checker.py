@@ -20,7 +20,7 @@ from harness.generator import SECOND_NS
 from harness.history.paired import NEVER, Paired, paired, shown
 from harness.history.promised import call_words, is_call, is_read
 from harness.history.values import frozen
-from workloads.promise.asserts import name_of_assert, skips_asserts
+from workloads.promise.asserts import is_last_of_rule, name_of_assert
 from workloads.promise.calls import CallLog, Moment, call_of
 from workloads.promise.definition import Definition
 from workloads.promise.offenders import offending_values
@@ -284,10 +284,11 @@ class _Judge:
         fields = shown(*answers) if answers else {}
         if statement := self._assert_of(breach):
             fields["signed_message"] = statement
-            if skips_asserts(breach.error):
+            if not is_last_of_rule(breach.error):
                 fields["hides"] = (
-                    f"`{statement}` is accepted, and keeps other asserts of the rule {rule.name} "
-                    "from running; split the rule, so that this assert has one of its own"
+                    f"`{statement}` is accepted, but may keep the rest of the rule {rule.name} "
+                    "from running; split the rule, so that this assert is the last statement of "
+                    "a rule of its own, outside loops and helper functions"
                 )
         if not self._run.is_cut_off:  # that check only decides whether the run goes on
             writes = [call_of(one) for one in self._operations if not is_read(one.argument)]

@@ -107,15 +107,23 @@ def test_each_assert_of_a_rule_is_a_cause(run, moved):
         ("assert count < 0|self.Audit().check(count)", " (assert count < 0)", "unknown"),
         ("it = self.Audit()|assert count < 0|it.check(count)", " (assert count < 0)", "unknown"),
         ("assert count < 0|[*map(self.compare, [count])]", " (assert count < 0)", "unknown"),
-        ("assert count < 0|print(self.Audit())", " (assert count < 0)", True),
+        ("assert count < 0|print(self.Audit())", " (assert count < 0)", "unknown"),
         ("for one in 1, 0:|  assert one|  assert count < 0", " (assert count < 0)", "unknown"),
         ("assert count >= 0|assert count < 0", " (assert count < 0)", True),
-        ("for _ in self.possible(self.increment):|  assert count < 0", " (assert count < 0)", True),
+        ("for _ in 1, 2:|  assert count < 0", " (assert count < 0)", "unknown"),
+        (
+            "assert self.compare(count)",
+            " (assert self.compare(count) > assert count < -1)",
+            "unknown",
+        ),
+        ("self.compare(count)", " (self.compare(count) > assert count < -1)", "unknown"),
+        ("if count >= 0:|  assert count < 0|assert count", " (assert count < 0)", "unknown"),
+        ("try:|  assert count < 0|finally:|  pass", " (assert count < 0)", "unknown"),
         ("if count < 0:|  assert count|else:|  assert count < 0", " (assert count < 0)", True),
         ("assert count < 0|assert count < -1", "", True),
     ],
 )
-def test_an_accepted_assert_that_hides_another_forbids_a_pass(run, body, entry, valid):
+def test_an_accepted_assert_passes_only_as_the_last_statement_of_its_rule(run, body, entry, valid):
     """An entry for the whole rule accepts the other too."""
     rule = """
     class Audit:
