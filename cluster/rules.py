@@ -75,6 +75,8 @@ class Rules:
 
     exact_faults_must_strike = _Since(8)
     """A scenario's `must_strike` counts, and its faults see the events during episodes too."""
+    retries_listed_values = _Since(8)
+    """The ending of a promise repeats a write for each listed value that has stopped working."""
     lists_places = _Since(8)
     """Every system has a list of faults, with an entry for each file operation and child."""
     compares_at_calm = _Since(8)

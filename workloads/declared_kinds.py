@@ -6,6 +6,7 @@ from typing import Any
 from harness.checkers.run.kinds import Kind
 from workloads.jobs import AtLeastOnce
 from workloads.promise.definition import Definition
+from workloads.promise.listed_values import listed_places
 from workloads.promise.parts import Earlier
 
 
@@ -43,6 +44,7 @@ def kinds_of_promise(definition: Definition) -> list[Kind]:
             may_lag=bool(definition.rules_of(name, eventual=True)),
             is_users=not issubclass(definition.kind, AtLeastOnce),
             refusals=action.refusals,
+            listed=listed_places(action),
             needs_result_of=tuple(one.action.name for one in earlier if one.position is None),
             needs_argument_of=tuple(one.action.name for one in earlier if one.position is not None),
         )

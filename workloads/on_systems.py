@@ -419,9 +419,9 @@ def _as_promise(
     """Return `workload` with the load, the ending and the checkers of a `reprise.Promise`."""
     kinds = kinds_of_promise(definition)
     is_thorough = clients.rules.has_thorough_promises
-    is_users = any(kind.is_users for kind in kinds)
-    base = value_base(clients.rules)
-    load = Load(definition, clients.signals, learns_refusals=is_thorough and is_users, base=base)
+    learns = is_thorough and any(kind.is_users for kind in kinds)
+    retries, base = clients.rules.retries_listed_values, value_base(clients.rules)
+    load = Load(definition, clients.signals, learns_refusals=learns, retries=retries, base=base)
     is_eventual = any(rule.is_eventual for rule in definition.rules)
     if clients.signals and is_eventual and is_thorough:
         clients.signals.backlogs.append(load.backlog)

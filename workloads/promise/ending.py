@@ -1,7 +1,7 @@
 """The ending of a promise, once all faults are undone. It follows `workloads.ending`.
 
 1. One thread at each node makes every read, and polls it until its eventual rules hold.
-2. Each kind of write must get an answer at some node.
+2. Each kind of write must get an answer at some node, also for each listed value that has stalled.
 3. With eventual rules or a ``settle_s``, step 1 is repeated: only new work shows a dead worker.
    The newest reads are then made several times, because a rule must go on holding.
 4. If it did not, work in the background gets time to end, and step 3 is repeated.
@@ -170,7 +170,7 @@ class Ending:
 
         def is_due(name: str) -> bool:
             if load.answers[name] > answers[name]:
-                return False
+                return bool(load.stalled.of(name))
             has_tries_left = load.attempts[name] - attempts[name] < _FIRST_TRIES * nodes
             return answers[name] > 0 or has_tries_left or not self._writes()
 

@@ -28,21 +28,23 @@ from workloads.promise.backlog import PromiseBacklog
 from workloads.promise.calls import Call, CallLog, copied
 from workloads.promise.definition import Definition
 from workloads.promise.expected_refusals import ExpectedRefusals
+from workloads.promise.listed_values import FEW_VALUES, StalledValues
 from workloads.promise.parts import Action, Earlier, Supplied, Unique, require_plain
 from workloads.promise.results import restored, stored
 from workloads.system_client import NodeCaller, Unsuccessful
 
 _SMALL_ANSWER: Final = 200
 """A read with more items becomes rarer, or the history would grow with the square of the time."""
-_FEW_VALUES: Final = 100
-"""Of a longer list of values, only those that a call has used are read back."""
 _COMBINATIONS_MAX: Final = 1_000
 """With more combinations of arguments, those of earlier calls are read back, and each value."""
 _SEEDS: Final = 1 << 30
 
 
 class Load:
-    """The calls of one run. Its unique numbers are above `base`."""
+    """The calls of one run. Its unique numbers are above `base`.
+
+    If it `retries`, the last writes favour the listed values that have stalled.
+    """
 
     def __init__(
         self,
@@ -50,6 +52,7 @@ class Load:
         signals: RunSignals | None = None,
         *,
         learns_refusals: bool = False,
+        retries: bool = False,
         base: int = 0,
     ) -> None:
         self._refusals = ExpectedRefusals(learns=learns_refusals)
@@ -62,6 +65,8 @@ class Load:
         self.attempts: Counter[str] = Counter()
         self.answers: Counter[str] = Counter()
         """The successes and the expected refusals of each operation."""
+        self.stalled = StalledValues()
+        self._retries = retries
         self._highest = base
         self._sizes: dict[str, int] = {}
         sources = [source for one in definition.actions.values() for source in one.sources]
@@ -156,6 +161,10 @@ class Load:
                 args.append(source[random.below(len(source))])
             else:
                 args.append(_made_by(source, random.below(_SEEDS)))
+        # Not always: the write must get its chance to work with other values.
+        if self._has_ended and (stalled := self.stalled.of(action.name)) and random.below(2):
+            place, value = stalled[random.below(len(stalled))]
+            args[place] = value
         return args
 
     async def carry(self, caller: NodeCaller, operation: Operation) -> Any:
@@ -181,18 +190,28 @@ class Load:
             if outcome.kind == "info":
                 self.note(call)
             self._follow(call, operation, caller)
-            if self._refusals.see(action, str(outcome), lambda: _has_faults(caller.world.trace())):
-                self.answers[action.name] += 1
+            is_expected = self._refusals.see(
+                action, str(outcome), lambda: _has_faults(caller.world.trace())
+            )
+            self._count(action, args, caller, is_answered=is_expected)
+            if is_expected:
                 words = str(outcome).partition(": ")[2]
                 raise Unsuccessful(outcome.kind, f"{EXPECTED_REFUSAL}: {words}") from outcome
             raise
-        self.answers[action.name] += 1
+        self._count(action, args, caller, is_answered=True)
         self._refusals.succeeded(action)
         result = stored(result)
         call = Call(action.name, tuple(args), restored(result), ok=True)
         self.note(call)
         self._follow(call, operation, caller)
         return {**operation.value, RESULT: result}
+
+    def _count(
+        self, action: Action[Any], args: Sequence[Any], caller: NodeCaller, *, is_answered: bool
+    ) -> None:
+        self.answers[action.name] += is_answered
+        if self._retries:
+            self.stalled.see(action, args, is_answered=is_answered, is_final=caller.is_final)
 
     def _follow(self, call: Call[Any], invoked: Operation, caller: NodeCaller) -> None:
         if self.backlog in signals_of(caller.world).backlogs:
@@ -249,7 +268,7 @@ class Load:
     def _values(self, source: Any) -> Sequence[Any]:
         """Return the values of a list or a function that are worth reading."""
         is_listed = isinstance(source, Sequence)
-        if is_listed and len(source) <= _FEW_VALUES:
+        if is_listed and len(source) <= FEW_VALUES:
             return [*source]
         used = {
             frozen(value): value

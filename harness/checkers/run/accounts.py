@@ -15,7 +15,9 @@ from harness.checkers.run.missing_reads import missing_for_a_while
 from harness.checkers.run.read_back import all_can_serve, end_of_faults
 from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, WRITE_AGAIN, Operation
-from harness.history.promised import RESULT, is_call, is_read
+from harness.history.promised import ARGS, RESULT, is_call, is_read
+from harness.history.shown import brief
+from harness.history.values import frozen
 
 ANSWERED: Final = "_kinds_answered"
 UNANSWERED: Final = "_kinds_unanswered"
@@ -61,10 +63,29 @@ class _Account:
         has_worked = any(map(is_answer, self.under_load))
         if not has_worked or not self.final or any(map(is_answer, self.final)):
             return -1
+        return self.tried_for_ns(ending)
+
+    def tried_for_ns(self, ending: Sequence[Operation]) -> int:
         # The writes of a promise take turns, within one time limit.
         tried = [one for one in ending if is_call(one.value) and not is_read(one.value)]
         tried = tried or self.final
         return tried[-1].time_ns - tried[0].time_ns
+
+    def stopped_values(self) -> Iterator[tuple[int, Operation]]:
+        """Yield the place and the last failure of each listed value that has worked under load,
+        and got no answer in the ending.
+        """
+        for place in self.kind.listed:
+            worked = _by_argument((one for one in self.under_load if one.type == "ok"), place)
+            answered = _by_argument(filter(is_answer, self.final), place)
+            failed = _by_argument((one for one in self.final if one.type != "invoke"), place)
+            for value, last in failed.items():
+                if value in worked and value not in answered:
+                    yield place, last
+
+
+def _by_argument(calls: Iterable[Operation], place: int) -> dict[Any, Operation]:
+    return {frozen(one.value[ARGS][place]): one for one in calls if is_call(one.value)}
 
 
 def _accounts(kinds: Sequence[Kind], history: Sequence[Operation]) -> dict[str, _Account]:
@@ -197,11 +218,27 @@ class WorksAgain:
                 doubts.append(f"{found['what']}; {_ADVICE}")
             else:
                 evidence.append(found)
+        if not stopped:
+            doubts += self._doubts_about_values(accounts, ending)
         if doubts and not evidence:
             return obstructed(self.name, {}, doubts[0])
         for found in evidence if doubts else ():
             found.update(unchecked=doubts[0], blocks_pass=True)
         return Verdict(valid=not evidence, evidence=evidence)
+
+    def _doubts_about_values(
+        self, accounts: Mapping[str, _Account], ending: Sequence[Operation]
+    ) -> Iterator[str]:
+        """Only the user can tell whether one value is used up or stuck."""
+        for f, account in accounts.items():
+            for place, last in account.stopped_values():
+                if account.tried_for_ns(ending) >= self._limit_ns:
+                    advice = f"; {_ADVICE}" if last.type == "fail" else ""
+                    yield (
+                        f"`{f}` had worked with {brief(last.value[ARGS][place])} as argument "
+                        f"{place + 1}, but failed with it to the end of the run; the last error: "
+                        f"{last.error}{advice}"
+                    )
 
     def _stopped(
         self, accounts: Mapping[str, _Account], ending: Sequence[Operation]

@@ -303,6 +303,43 @@ def test_a_kind_that_stops_with_the_last_fault_is_a_cause(workload):
     assert causes(run_store(Store("honest", Stops), workload)[0]) == {"writes: works-again (cas)"}
 
 
+@pytest.mark.parametrize(
+    ("stuck_s", "refusals", "rules", "valid"),
+    [
+        (1e6, [], 8, "unknown"),
+        (1e6, [], 7, True),
+        (1e6, ["being changed"], 8, True),
+        (LOAD_S / 2 + 2, [], 8, True),
+    ],
+)
+def test_a_listed_value_that_fails_to_the_end_forbids_a_pass(run, stuck_s, refusals, rules, valid):
+    """The write works for the other values. A declared refusal is an answer, and earlier rules
+    do not try the value again.
+    """
+
+    class Locks(Data):
+        def increment(self, amount):
+            since_s = self.now_ns / 1e9 - LOAD_S / 2
+            if amount == 2 and 0 < since_s < stuck_s:
+                raise Fail("being changed")
+            return super().increment(amount)
+
+    body = f"""
+    increment = operation([1, 2, 3], refusals={refusals})
+    count = read()
+    @always(count)
+    def is_counted(self, count):
+        assert count >= 0
+"""
+    result = results(run(body, Store("honest", Locks), workload_rules=rules))
+
+    assert result.valid == valid
+    if valid is not True:
+        assert result.blocks_pass
+        assert "`increment` had worked with 2 as argument 1" in result.evidence[0]["what"]
+        assert "being changed" in result.evidence[0]["what"]
+
+
 def test_one_good_answer_among_stale_ones_is_not_enough():
     """One of two caches is empty for ever."""
 

@@ -1,0 +1,42 @@
+"""Knows the listed values for which a write has worked, and has then stopped working."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from harness.history.values import frozen
+from workloads.promise.parts import Action
+
+FEW_VALUES: Final = 100
+"""The ending of a run cannot go through every value of a longer list."""
+
+
+def listed_places(action: Action[Any]) -> tuple[int, ...]:
+    """Return the places of the arguments that a write takes from a short list."""
+    sources = () if action.reads else enumerate(action.sources)
+    return tuple(at for at, one in sources if isinstance(one, Sequence) and len(one) <= FEW_VALUES)
+
+
+class StalledValues:
+    """The values whose last call got no answer, until they get one in the ending."""
+
+    def __init__(self) -> None:
+        self._watched: set[tuple[str, int, Any]] = set()
+        self._stalled: dict[tuple[str, int, Any], Any] = {}
+
+    def see(
+        self, action: Action[Any], args: Sequence[Any], *, is_answered: bool, is_final: bool
+    ) -> None:
+        """Take the outcome of the next call."""
+        for place in listed_places(action):
+            key = (action.name, place, frozen(args[place]))
+            if is_answered:
+                self._stalled.pop(key, None)
+                (self._watched.discard if is_final else self._watched.add)(key)
+            elif key in self._watched:
+                self._stalled[key] = args[place]
+
+    def of(self, name: str) -> list[tuple[int, Any]]:
+        """Return the stalled values of a write, each after the place of its argument."""
+        return [(key[1], value) for key, value in self._stalled.items() if key[0] == name]
