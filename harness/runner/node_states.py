@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from cluster.requests import BAD_REPLY, Reply
 from cluster.worlds.run_settings import rules_of
-from cluster.worlds.world import Mailbox, World
+from cluster.worlds.world import World
 from harness.checkers.run.node_agreement import NEVER_AT_REST, differences
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
@@ -53,19 +53,6 @@ async def write_last(connections: Iterable[SystemConnection], limit_ns: int) -> 
         if (await connection.invoke("write", ("last", 1), limit_ns)).status == "ok":
             return True
     return False
-
-
-async def states_at_once(world: World, connections: Connections, limit_ns: int) -> dict[str, Reply]:
-    """Ask all nodes at the same time, so that work in the background changes little in between."""
-    answers: Mailbox[tuple[str, Reply]] = world.mailbox()
-
-    async def ask(node: str) -> None:
-        answers.put((node, await connections[node].invoke("local_state", (), limit_ns)))
-
-    for node in connections:
-        world.spawn(ask(node))
-    replies = dict([await answers.get(None) for _ in connections])
-    return {node: replies[node] for node in connections}
 
 
 def comparison(replies: Mapping[str, Reply]) -> dict[str, Any]:

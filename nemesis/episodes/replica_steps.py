@@ -16,12 +16,12 @@ from harness.runner.node_states import (
     comparison,
     connected,
     keep_changing,
-    states_at_once,
     write_last,
 )
 from nemesis.episodes.course import Course
 from nemesis.episodes.faults import Faults
 from nemesis.episodes.waits import POLL_NS, Clients, wait_until
+from nemesis.process import at_once
 from nemesis.ready import AwaitedNodes
 
 NUDGE_NS: Final = 3 * SECOND_NS
@@ -72,7 +72,7 @@ class ReplicaSteps:
         found: dict[str, Any] = {}
         while not self._signals.has_failed:
             late_ns = world.now_ns() - began_ns - limit_ns
-            replies = await states_at_once(world, connections, limit_ns)
+            replies = await self._states(connections)
             before, found = found, comparison({node: _as_state(replies[node]) for node in replies})
             found |= {"at_ns": began_ns, "waited_ns": world.now_ns() - began_ns}
             is_over = late_ns >= 0 and late_ns >= waiting.grace_ns(limit_ns)
@@ -86,6 +86,17 @@ class ReplicaSteps:
             pause_ns = min(2 * pause_ns, AGAIN_NS)
         waiting.awaited = {}
         return None
+
+    async def _states(self, connections: Connections) -> dict[str, Reply]:
+        """Ask all nodes at once, so that work in the background changes little in between."""
+        replies: dict[str, Reply] = {}
+
+        async def ask(node: str) -> None:
+            limit_ns = self._settings.agree_ns
+            replies[node] = await connections[node].invoke("local_state", (), limit_ns)
+
+        await at_once(self._world, ask, [*connections])
+        return {node: replies[node] for node in connections}
 
     async def _nudge(self, connections: Connections) -> bool:
         """Make a write. One of the load might overwrite what differs, so it is the last resort."""
