@@ -188,10 +188,11 @@ class _EntryAuthor(ProgramAuthor):
         return [*steps, f"sleep {round(1000 * self._entry.outage_s)}", "await-work"]
 
     def _clock_was_ahead(self) -> Steps:
-        """Few writes get the wrong time, so that only the log knows of it, and no snapshot."""
+        """Few writes get the wrong time, right after a snapshot. So only the log knows of it."""
+        snapshot = self._maintenance("all", self.scope.maintenance)
         ahead = ["hold-writes", f"jump-clock all {CLOCK_AHEAD_MS}", f"sleep {CLOCK_NOTICED_MS}"]
         right = ["hold-writes", "kill all", "jump-clock all 0"]
-        return [*ahead, "await-writes 20", *right, "await-calm", "await-writes 50"]
+        return [*snapshot, *ahead, "await-writes 20", *right, "await-calm", "await-writes 50"]
 
     def _members_out(self) -> Steps:
         """Each node is replaced in turn, so in the end none has the members of its first start."""
