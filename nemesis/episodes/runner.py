@@ -186,6 +186,8 @@ class _Runner:
                 break
         if self._course.coming:
             self._note_cut()
+        if self._signals.replicas_differ:  # no calm has followed, but the finding names installs
+            self._installs.all_have_caught_up()
         await self.undo()
         if self._course.is_stuck() and (self._settings.is_drawn or done.get("is_overdue")):
             self._signals.is_stuck = True

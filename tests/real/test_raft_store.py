@@ -68,6 +68,15 @@ def test_its_entry_shows_a_planted_defect(tmp_path, defect):
     assert main(["replay", str(result.folder), f"--store={tmp_path}"]) == Exit.VALID
 
 
+@pytest.mark.long("bugs")
+def test_the_finding_about_a_merged_snapshot_names_the_install(tmp_path):
+    """It is made with writes held, before any calm."""
+    result = run(tmp_path, "system follower: snapshot transfer", defect="install_merges")
+
+    [found] = result.data["checkers"]["nodes"]["evidence"]
+    assert found["circumstances"].endswith("has had a partition, the install of a snapshot")
+
+
 def test_the_correct_store_refuses_an_old_disk_and_installs_a_snapshot(tmp_path):
     """Its files alone show the install, and the steps of that."""
     result = run(tmp_path, ENTRIES["old_disk"], "system follower: snapshot transfer")
