@@ -18,7 +18,7 @@ import msgspec
 from cluster.command_name import CALLED, as_called
 from cluster.worlds.hosts.simulator.departures import blame, listed
 from commands.cli.terminal import unguarded
-from commands.cli.tested_lines import PASS_LINES, gap_lines, with_fewer_ticks
+from commands.cli.tested_lines import MAIN_LINES, PASS_LINES, gap_lines, with_fewer_ticks
 from commands.cli.wrapping import wrapped
 from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding import Finding
@@ -180,7 +180,8 @@ def _short_pass(summary: Summary) -> list[str]:
     end.append(f"  report:    {summary.report}")
     free = PASS_LINES - len([*top, *middle, *end])
     ticks = guarantee_lines([summary])
-    ticks = with_fewer_ticks(ticks, free - len(gap_lines(summary, 0)))
+    first = 1 if summary.services else MAIN_LINES
+    ticks = with_fewer_ticks(ticks, free - len(gap_lines(summary, 0)), first=first)
     return [*top, *ticks, *gap_lines(summary, free - len(ticks)), *middle, *end]
 
 

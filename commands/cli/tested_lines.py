@@ -9,6 +9,8 @@ from reports.tested import gap_phrases
 from reports.wording import counted
 
 PASS_LINES: Final = 15
+MAIN_LINES: Final = 4
+"""The guarantees of a replicated store, which come first."""
 _GAP_LINES_MIN, _GAP_LINES_MAX = 3, 6
 _LINES_OF_A_GAP: Final = 2
 _LABEL: Final = "  gaps:      "
@@ -35,10 +37,13 @@ def gap_lines(summary: Summary, free: int | None) -> list[str]:
     ]
 
 
-def with_fewer_ticks(lines: Sequence[str], free: int) -> list[str]:
-    """Return the lines of guarantees. If too few are `free`, one line counts the last ticks."""
+def with_fewer_ticks(lines: Sequence[str], free: int, *, first: int = 1) -> list[str]:
+    """Return the lines of guarantees. If too few are `free`, one line counts the last ticks. So
+    many `first` lines stay in any case.
+    """
     holding = [line for line in lines if line.lstrip().startswith("✓")]
-    hidden = holding[max(1, len(holding) - (len(lines) - free + 1)) :]
+    least = max(1, len({*holding} & {*lines[:first]}))
+    hidden = holding[max(least, len(holding) - (len(lines) - free + 1)) :]
     if len(lines) <= free or len(hidden) < 2:
         return [*lines]
     more = f"  ✓ and {counted(len(hidden), 'more guarantee')} in the report"

@@ -87,8 +87,8 @@ class NodeAgreement:
             Tick(
                 AGREED,
                 "{comparisons:comparison}",
-                caveat="{comparisons_after_a_write} needed a further write, "
-                "and {comparisons_never_at_rest} more never came to rest",
+                caveat="{comparisons_after_a_write} after a write, "
+                "{comparisons_never_at_rest} more never at rest",
             ),
             Tick(
                 REPLAYS,

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from cluster.trace import Fault, Stopped
 from cluster.worlds.system.node import started
+from commands.cli.tested_lines import MAIN_LINES, with_fewer_ticks
 from harness.checkers.checker import Run
 from harness.checkers.run.node_agreement import NodeAgreement, differences
 from harness.checkers.run.rollbacks import Rollbacks
@@ -203,3 +204,12 @@ def test_no_pass_says_that_synced_writes_survived_if_a_loss_was_accepted(is_lost
     lines = guarantees([{"valid": True, "facts": facts, "checkers": checkers}])
 
     assert [words for words, _ in lines] == ([] if is_lost else ["synced writes survived"])
+
+
+def test_a_short_pass_never_hides_the_four_lines_of_a_store():
+    """Only the ticks after them are counted in one line."""
+    lines = ["  ✓ a", "  – b", "  ✓ c", "  ✓ d", "  ✓ e", "  ✓ f"]
+
+    shown = with_fewer_ticks(lines, 3, first=MAIN_LINES)
+
+    assert shown == [*lines[:4], "  ✓ and 2 more guarantees in the report"]
