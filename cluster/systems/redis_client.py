@@ -29,10 +29,6 @@ class ErrorReply(RuntimeError):
     """
 
 
-class CommandRefused(Exception):
-    """A server does not have a command that its description names."""
-
-
 class KeyValueClient:
     """A connection to one server. Values are kept as JSON."""
 

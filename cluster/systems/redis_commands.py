@@ -8,7 +8,8 @@ from contextlib import suppress
 from typing import Any, ClassVar, Final
 
 from cluster.systems.redis import Client
-from cluster.systems.redis_client import CommandRefused, ErrorReply, KeyValueClient, numbers_in
+from cluster.systems.redis_client import ErrorReply, KeyValueClient, numbers_in
+from cluster.systems.refused_commands import CommandRefused
 from cluster.systems.replies import BadReply, decoding
 from cluster.systems.system import Fail
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from cluster.command_name import IN_CONTROL_CONTAINER
 from cluster.systems.missing_library import installing_here
-from cluster.systems.redis_client import CommandRefused
+from cluster.systems.refused_commands import CommandRefused
 from cluster.worlds.errors import HostUnfit, WorldFailed, WorldMissing, WorldUnavailable
 from cluster.worlds.platforms import CONTROL_INSTEAD
 from harness.errors import RunFailed, UserMistake

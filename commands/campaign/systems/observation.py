@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from cluster.effects import EFFECTS
-from cluster.systems.redis_client import CommandRefused
+from cluster.systems.refused_commands import CommandRefused
 from cluster.trace import Event
 from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.programs import noted_commands

@@ -170,7 +170,7 @@ def test_a_node_that_misses_deletes_is_named() -> None:
     [(checker, what)] = found.items()
     assert checker == "nodes"
     assert what.startswith("n3 differs from n1, n2 in the end")
-    assert what.endswith("on n3 and missing on n1")
+    assert what.endswith("on n3 and missing on n1; the next are 'spare1', 'spare2', 'spare3'")
 
 
 def test_a_node_whose_revision_is_behind_is_named() -> None:

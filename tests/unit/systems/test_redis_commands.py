@@ -9,7 +9,8 @@ import pytest
 from cluster.systems.compose.composed import composed
 from cluster.systems.compose.reader import deployment_of
 from cluster.systems.described import described
-from cluster.systems.redis_client import CommandRefused, ErrorReply
+from cluster.systems.redis_client import ErrorReply
+from cluster.systems.refused_commands import CommandRefused
 from cluster.systems.system import Fail, Node
 from commands.campaign.systems.known_client import known_methods
 from reprise import redis_client_with
