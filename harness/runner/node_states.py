@@ -67,13 +67,14 @@ def comparison(replies: Mapping[str, Reply]) -> dict[str, Any]:
 
 def keep_changing(before: Mapping[str, Any], now: Mapping[str, Any]) -> bool:
     """Return whether all that differs has changed on every node between two comparisons. A replica
-    that is stuck or wrong stands still, whatever the others do.
+    that is stuck or wrong stands still, whatever the others do. One that differs in more keys than
+    a comparison lists is behind, and not merely a moment ahead.
     """
-    if not before or not now["differing"]:
+    listed = {key for held in now["held"].values() for key in held}
+    if not before or not 0 < now["differing"] <= len(listed):
         return False
     old, new = before["held"], now["held"]
-    lasting = {key for held in old.values() for key in held}
-    lasting &= {key for held in new.values() for key in held}
+    lasting = listed & {key for held in old.values() for key in held}
     return all(old.get(node, {}).get(key) != new[node].get(key) for node in new for key in lasting)
 
 

@@ -74,7 +74,7 @@ def test_the_finding_about_a_merged_snapshot_names_the_install(tmp_path):
     result = run(tmp_path, "system follower: snapshot transfer", defect="install_merges")
 
     [found] = result.data["checkers"]["nodes"]["evidence"]
-    assert found["circumstances"].endswith("has had a partition, the install of a snapshot")
+    assert found["circumstances"].endswith("partition; in this episode it has installed a snapshot")
 
 
 def test_the_correct_store_refuses_an_old_disk_and_installs_a_snapshot(tmp_path):

@@ -12,7 +12,7 @@ from itertools import pairwise, takewhile
 from typing import Any, Final, NamedTuple
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding, untested
+from harness.checkers.evidence import finding, obstructed, untested
 from harness.checkers.run.episode_facts import INSTALLS
 from harness.checkers.run.replica_past import crashes_between, gone_through, removed
 from harness.checkers.traits import Tick, Traits
@@ -29,6 +29,10 @@ _KEYS_NAMED = 3
 _SHOWN = 100
 """How many characters of a value are shown, around the first that differs."""
 _SECOND_NS = 1_000_000_000
+_NEVER_EQUAL = (
+    "the nodes kept changing while no client wrote, and were never equal: let local_state leave "
+    "out what changes by itself, or turn that work off"
+)
 
 
 def differences(states: Mapping[str, Any]) -> dict[str, Any]:
@@ -87,8 +91,7 @@ class NodeAgreement:
             Tick(
                 AGREED,
                 "{comparisons:comparison}",
-                caveat="{comparisons_after_a_write} after a write, "
-                "{comparisons_never_at_rest} more never at rest",
+                caveat="{comparisons_after_a_write} after a write",
             ),
             Tick(
                 REPLAYS,
@@ -110,10 +113,11 @@ class NodeAgreement:
             if one.found["differing"] and not one.found.get(NEVER_AT_REST):
                 found = self._finding(one, made[:place], run)
                 return Verdict(valid=False, facts=facts, evidence=[found])
-        for last in (one for one in reversed(run.history) if one.f == COMPARE):
-            if last.type != "ok":
-                return untested(self.name, facts, f"the nodes were not compared: {last.error}")
-            break
+        if any(one.found.get(NEVER_AT_REST) for one in made):
+            return obstructed(self.name, facts, _NEVER_EQUAL)
+        last = next((one for one in reversed(run.history) if one.f == COMPARE), None)
+        if last and last.type != "ok":
+            return untested(self.name, facts, f"the nodes were not compared: {last.error}")
         for one in made:
             for node, error in one.found["silent"].items():
                 return untested(self.name, facts, f"{node} does not tell what it holds: {error}")
@@ -140,7 +144,7 @@ class NodeAgreement:
         who = f"{odd} differs from {', '.join(same)}" if is_outvoted else "the nodes differ"
         when = "in the end"
         if "waited_ns" in compared.found:
-            when = f"after {compared.found['waited_ns'] / _SECOND_NS:.0f} s without writes"
+            when = f"after a wait of {compared.found['waited_ns'] / _SECOND_NS:.0f} s"
         what = (
             f"{who} {when}, in {count:,} of {compared.found['keys']:,} keys: "
             f"{_first_keys(held, odd, usual)}"
@@ -160,10 +164,11 @@ def _past(node: str, compared: _Comparison, earlier: Sequence[_Comparison], run:
     """Return what `node` has gone through since it last agreed."""
     agreed = [one.time_ns for one in earlier if one.has_agreed and node in one.nodes]
     past = gone_through(node, max(agreed, default=0), compared.time_ns, run)
-    if node in compared.installers:
-        past.append("the install of a snapshot")
     since = f"it last agreed at {agreed[-1] / _SECOND_NS:.1f} s" if agreed else "the start"
-    return f"since {since}, {node} has had {', '.join(past) or 'no fault'}"
+    words = f"since {since}, {node} has had {', '.join(past) or 'no fault'}"
+    # An install has no time of its own, so it may have come before the node last agreed.
+    is_installer = node in compared.installers
+    return f"{words}; in this episode it has installed a snapshot" if is_installer else words
 
 
 def _first_keys(held: Mapping[str, Mapping[str, str]], odd: str, usual: str) -> str:
@@ -186,7 +191,6 @@ def _facts(made: Sequence[_Comparison], run: Run) -> dict[str, int]:
         "keys_compared": made[-1].found["keys"] if made and len(made[-1].nodes) > 1 else 0,
         "comparisons": len(agreed),
         "comparisons_after_a_write": sum(bool(one.found.get(NUDGED)) for one in agreed),
-        "comparisons_never_at_rest": sum(bool(one.found.get(NEVER_AT_REST)) for one in made),
         "replays_compared": 0,
         "replays_after_installs": 0,
     }

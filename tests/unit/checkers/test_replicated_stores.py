@@ -60,11 +60,12 @@ def test_a_difference_at_a_calm_is_a_finding_although_the_nodes_agree_later():
     [found] = NodeAgreement().check(run_of(history, trace)).evidence
 
     assert found["what"] == (
-        "n3 differs from n1, n2 after 30 s without writes, in 3 of 3 keys: "
+        "n3 differs from n1, n2 after a wait of 30 s, in 3 of 3 keys: "
         "'b' is 3 on n3 and 2 on n1; the next are 'c', 'a'"
     )
     assert found["circumstances"] == (
-        "since it last agreed at 2.0 s, n3 has had a partition, a kill, the install of a snapshot"
+        "since it last agreed at 2.0 s, n3 has had a partition, a kill; "
+        "in this episode it has installed a snapshot"
     )
 
 
@@ -79,14 +80,15 @@ def test_without_a_majority_the_finding_tells_the_past_of_both_nodes_that_it_quo
     )
 
 
-def test_nodes_that_never_come_to_rest_are_neither_a_finding_nor_an_agreement():
-    """Work in the background may change them faster than they can be asked."""
-    moving = compared(1, ({"a": 1}, {"a": 2}, {"a": 3}), is_never_at_rest=True)
+def test_nodes_that_never_come_to_rest_keep_a_search_from_passing():
+    """Work in the background may hide that they have diverged, also after they once agreed."""
+    moving = compared(9, ({"a": 1}, {"a": 2}, {"a": 3}), is_never_at_rest=True)
 
-    verdict = NodeAgreement().check(run_of([episode(moving)]))
+    verdict = NodeAgreement().check(run_of([episode(compared(1)), episode(moving)]))
 
-    assert verdict.valid is True
-    assert (verdict.facts["comparisons"], verdict.facts["comparisons_never_at_rest"]) == (0, 1)
+    assert verdict.valid == "unknown"
+    assert verdict.evidence[0]["blocks_pass"]
+    assert "let local_state leave out" in verdict.evidence[0]["what"]
 
 
 @pytest.mark.parametrize(
@@ -96,10 +98,12 @@ def test_nodes_that_never_come_to_rest_are_neither_a_finding_nor_an_agreement():
         (({"t": 1}, {"t": 2}), ({"t": 1}, {"t": 4}), False),
         (({"t": 1, "a": 1}, {"t": 2}), ({"t": 3, "a": 1}, {"t": 4}), False),
         ((["a", "b"], ["b", "c"]), (["b", "a"], ["c", "b"]), False),
+        ((["a", "b"], ["a"]), (["a", "b", "c"], ["a", "b"]), True),
+        (([*range(900)], [*range(100)]), ([*range(900)], [*range(300)]), False),
     ],
 )
 def test_a_difference_that_stands_still_is_not_excused_by_what_changes(before, now, is_moving):
-    """Neither a key that ticks on all nodes hides it, nor the order of a list."""
+    """Neither a key that ticks on all nodes hides it, nor the order of a list, nor progress."""
     assert keep_changing(compared(0, before), compared(1, now)) is is_moving
 
 
