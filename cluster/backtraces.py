@@ -68,6 +68,16 @@ def crashes_by_row(output: str) -> dict[int, Crash]:
     return crashes
 
 
+def has_ended_process(line: str, output: str) -> bool | None:
+    """Return whether nothing has caught the error in the telling `line` of `output`; None if it has
+    no backtrace that tells.
+    """
+    rows = _rows(output)
+    by_row = _reports_by_row(rows)
+    own = (by_row[at] for at in reversed(_rows_of(line, rows)) if at in by_row)
+    return next((report.is_uncaught for report in own), None)
+
+
 def crash_behind(line: str, output: str) -> Crash | None:
     """Return the crash for which the telling `line` of a program's last `output` stands.
 
@@ -75,10 +85,7 @@ def crash_behind(line: str, output: str) -> Crash | None:
     backtrace is of an error that the program has survived.
     """
     rows = _rows(output)
-    reports, line = _reports(rows), _MARGIN.sub("", line).removeprefix("| ").strip()
-    by_row = {at: report for report in reports for at in report.rows}
-    # A telling line may have the next line or a statement appended.
-    told = [at for at, row in enumerate(map(str.strip, rows)) if _is_told(row, line)]
+    by_row, told = _reports_by_row(rows), _rows_of(line, rows)
     own = next((by_row[at] for at in reversed(told) if at in by_row), None)
     words = own.error if own else line
     if told and _OF_A_SUPERVISOR.search(words):
@@ -95,6 +102,16 @@ def after_caught_error(output: str) -> str:
     rows = _rows(output)
     last = max(_reports(rows), key=lambda report: report.rows.stop, default=None)
     return "\n".join(rows[last.rows.stop :]) if last and not last.is_uncaught else ""
+
+
+def _reports_by_row(rows: Sequence[str]) -> dict[int, _Report]:
+    return {at: report for report in _reports(rows) for at in report.rows}
+
+
+def _rows_of(line: str, rows: Sequence[str]) -> list[int]:
+    """Return where a telling line stands. It may have the next line or a statement appended."""
+    line = _MARGIN.sub("", line).removeprefix("| ").strip()
+    return [at for at, row in enumerate(map(str.strip, rows)) if _is_told(row, line)]
 
 
 def _is_told(row: str, line: str) -> bool:

@@ -87,8 +87,10 @@ class Rules:
     """What the libraries of clients log goes to ``clients.log``."""
     masks_up_to_root = _Since(8)
     """A simulation also masks the files of variables in the folders above the system's."""
-    knows_errors_of_node = _Since(8)
-    """An unhandled ``'error'`` event or the ``[cause]`` of an error can excuse an exit."""
+    has_one_exit_rule = _Since(8)
+    """A process that has lived through an outage may give up at any time, but never crash."""
+    awaits_first_answers = _Since(8)
+    """Drawn faults wait until each operation of the load has got an answer."""
 
     @property
     def is_outdated(self) -> bool:

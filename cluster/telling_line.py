@@ -66,6 +66,13 @@ _REASONS = re.compile(r"\nCaused by:\n(?:[ \t].*\n)*[ \t]+(?:\d+: )?(?=\S)")
 _EXCEPTION = re.compile(
     r"(?:Caused by: |Exception in thread \".*?\" )?[\w.$]*(?:Error|Exception)(?: \[\w+\])?(?::|$)"
 )
+_UNCAUGHT = _any_of(
+    _EXCEPTION.pattern,
+    r"\S+:\d+:in [`'].* \([A-Z][\w:]*\)$",  # Ruby
+    r"[^\[\d].* at \S+ line \d+(?:, <\S*> line \d+)?\.$",  # Perl
+    r"PHP Fatal error: |Unhandled exception\. ",
+)
+"""No logger has put a time or a level before these."""
 _JAVA_EXCEPTION = re.compile(r"Caused by: |(?:[a-z]\w*\.){2,}[A-Z][\w$]*(?::|$)")
 _WRAPPED = "Caused by: "
 """How Java begins an exception that the one above it only passes on."""
@@ -138,6 +145,11 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
 def is_error(line: str) -> bool:
     """Return whether a telling line is more than the last thing that a program has said."""
     return _line(line).weight >= _Weight.ERROR
+
+
+def is_crash(line: str) -> bool:
+    """Return whether a telling line has the form in which a runtime ends a program."""
+    return _line(line).weight == _Weight.CRASH or bool(_UNCAUGHT.match(line))
 
 
 def announced_error(lines: Sequence[str]) -> str:

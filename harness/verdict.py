@@ -41,6 +41,7 @@ from harness.checkers.consequences import mark_consequences
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import finding_kinds, signed_causes
 from harness.checkers.run.circumstances import with_earlier_losses
+from harness.checkers.run.first_answers import FirstAnswers
 from harness.checkers.run.message_crashes import with_message_crashes
 from harness.checkers.signature import cause_in
 from harness.checkers.stored_traits import as_stored
@@ -121,6 +122,7 @@ def judge(
     if run.options.get("groups", 1) > 1:
         _name_groups(verdicts.values())
     traits = {checker.name: traits_of(checker) for checker in checkers}
+    _doubt_recovery(verdicts, traits)
     _mark_consequences(verdicts, traits, run)
     _keep_facts_apart(verdicts, [one.name for one in checkers if isinstance(one, Added)])
     facts = _merged_facts(verdicts)
@@ -192,6 +194,21 @@ def _keep_facts_apart(verdicts: dict[str, Verdict], added: Sequence[str]) -> Non
             taken.add(free)
             facts[free] = value
         verdicts[name] = msgspec.structs.replace(verdicts[name], facts=facts)
+
+
+def _doubt_recovery(verdicts: dict[str, Verdict], traits: Mapping[str, Traits]) -> None:
+    """A system that has never worked had no fault, and so nothing to recover from. What other
+    checkers miss in its run only follows from that.
+    """
+    if FirstAnswers.name not in verdicts or verdicts[FirstAnswers.name].valid is True:
+        return
+    for name, own in traits.items():
+        verdict = verdicts[name]
+        is_of_recovery = verdict.valid is False and own.promise in ("progress", "recovery")
+        if is_of_recovery or (verdict.valid == "unknown" and not own.explains_unknown):
+            kept = [one for one in verdict.evidence if one.get("blocks_pass")]
+            evidence = [] if is_of_recovery else kept
+            verdicts[name] = Verdict(valid="unknown", facts=verdict.facts, evidence=evidence)
 
 
 def _mark_consequences(

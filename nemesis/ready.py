@@ -1,6 +1,6 @@
 """Waits of the nemesis, for systems.
 
-``await-service``, before the first fault, ends when a request of a client succeeded: a fault that
+``await-service``, before the first fault, ends when clients have got answers: a fault that
 comes earlier tests nothing. ``catch-up``, between healing all faults and the final reads, ends when
 every node passes its ready check. Both wait no longer than that may take.
 """
@@ -23,6 +23,7 @@ from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.checkers.run.rejoin import CANNOT_START, broken_at
 from harness.history.operation import Operation
 from harness.runner.timeouts import RecoveryLimits, recovery_limits
+from nemesis.first_answers import AnswerWatch
 
 _POLL_NS = 50_000_000
 _SAME_EXITS = 3
@@ -133,12 +134,17 @@ class ReadyNemesis:
 
     fs = frozenset({AWAIT_SERVICE, CATCH_UP})
 
-    def __init__(self, caught_up: Callable[[bool], None] = lambda _: None) -> None:
+    def __init__(
+        self,
+        caught_up: Callable[[bool], None] = lambda _: None,
+        answers: AnswerWatch | None = None,
+    ) -> None:
         """`caught_up` is called at the end of ``catch-up``, when only the final operations are
         left. It is told whether a majority has not come back, although their disks are
-        well.
+        well. Without a watch for `answers`, one request that succeeds ends ``await-service``.
         """
-        self._caught_up = caught_up
+        self._caught_up, self._answers = caught_up, answers
+        self.watchers = (answers.see,) if answers else ()
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""
@@ -147,6 +153,9 @@ class ReadyNemesis:
         """Wait; the completion of ``catch-up`` lists the nodes that are still ``behind``,
         and why.
         """
+        if operation.f == AWAIT_SERVICE and self._answers:
+            waited = await self._answers.wait(world, _limits(world).serve_ns)
+            return operation.completed("info", waited)
         if operation.f == AWAIT_SERVICE:
             served = await outage(world, until(world, cast("ReadyChecks", world).serves))
             return operation.completed("info", {"serves": served})

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Final
 
-from cluster.telling_line import NODE_EVENT, telling_line
+from cluster.backtraces import crash_behind, has_ended_process
+from cluster.telling_line import NODE_EVENT, is_crash, telling_line
 
 _REPORTS: Final = (
     r"(?:ERROR|WARNING): (?!Leak)\w+Sanitizer: (?!thread leak)|Sanitizer:DEADLYSIGNAL",
@@ -40,6 +42,21 @@ _CONNECTION_ERRORS: Final = (
     r"code\W+unavailable|(?:to|from) the backend|(?:send data to|receive data from) server",
 )
 _CONNECTION_ERROR: Final = re.compile("|".join(_CONNECTION_ERRORS), re.IGNORECASE)
+_SERVER_IS_AWAY: Final = re.compile(
+    r"(?:Operational|Interface|Connect\w*|AMQP\w*) ?(?:Error|Exception)|\bbad conn"
+    r"|starting up|shut(?:ting)? ?down|recovery mode|not (?:yet )?accepting|loading the dataset"
+    r"|unavailable|not available|\bis (?:down|away|gone)\b|(?:not|n't|to) (?:reach|ping)\b"
+    r"|\bno (?:\w+ ){0,2}(?:available|responders|leader|database|broker|server)"
+    r"|(?:status|http|code)\D{0,12}50[234]\b|bad gateway"
+    r"|\bmisconf\b|read.?only|no space left|disk full|input/output error|\bi/?o error",
+    re.IGNORECASE,
+)
+"""What a server answers that starts, stops or has a failing disk, and how clients name all that."""
+_CHILD_IS_DEAD: Final = re.compile(
+    r"\b(?:worker|child|(?:sub)?process)\b.{0,80}\b(?:died|dead|exit|lost|terminat|killed|crash)"
+    r"|\bsigkill\b|signal:? (?:9|killed)|process (?:pool|lookup)|no such process",
+    re.IGNORECASE,
+)
 _MISTAKE: Final = re.compile(
     r"\b(?:Attribute|Type|Name|Key|Index|UnboundLocal|Assertion|Reference)Error\b|NullPointer"
 )
@@ -54,18 +71,37 @@ def reports_corruption(output: str) -> bool:
     return bool(_REPORT.search(output) or _UNDEFINED.search(_error_in(output)))
 
 
-def blames_connection(output: str, *, knows_node: bool = True) -> bool:
-    """Return whether the error, or in Node its cause, is a broken connection or a timeout."""
+def crash_in(output: str) -> list[str]:
+    """Return the uncaught error with which the output ends, and then its causes; else nothing."""
+    output = _LEAKS.split(output, maxsplit=1)[0]
+    last = output.rstrip().rpartition("\n")[2]
+    # What it has logged about the outage may weigh more than the crash that followed.
+    error = last if has_ended_process(last, output) and not last[:1].isspace() else ""
+    error = error or telling_line(output)
+    is_uncaught = has_ended_process(error, output)
+    if not (is_crash(error) if is_uncaught is None else is_uncaught):
+        return []
+    root = None if _MISTAKE.search(error) else crash_behind(error, output)
+    below = output.rpartition(error)[2] if error in output else ""
+    return [error, *([root.error] if root else []), *_NODE_CAUSE.findall(below)]
+
+
+def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:
+    """Return whether one of `errors` tells of a broken connection, a timeout or a server that is
+    away; with `of_child`, or of a dead process.
+    """
+    patterns = [_CONNECTION_ERROR, _SERVER_IS_AWAY, *([_CHILD_IS_DEAD] if of_child else [])]
+    told = [_BETWEEN_WORDS.sub(" ", error) for error in errors if not _MISTAKE.search(error)]
+    return any(pattern.search(words) for pattern in patterns for words in told)
+
+
+def blamed_connection(output: str) -> bool:
+    """Return whether earlier rules took the error for a broken connection or a timeout."""
     error = _error_in(output)
     below = output.rpartition(error)[2] if error and error in output else ""
-    if not knows_node:
-        return _is_about_connection(error) and NODE_EVENT not in below
-    return any(map(_is_about_connection, [error, *_NODE_CAUSE.findall(below)]))
-
-
-def _is_about_connection(error: str) -> bool:
     words = _BETWEEN_WORDS.sub(" ", error)
-    return bool(_CONNECTION_ERROR.search(words)) and not _MISTAKE.search(error)
+    is_other = _MISTAKE.search(error) or NODE_EVENT in below
+    return bool(_CONNECTION_ERROR.search(words)) and not is_other
 
 
 def _error_in(output: str) -> str:

@@ -240,7 +240,7 @@ def _allowed_lines(summary: Summary) -> list[str]:
     """Return the exits that the verdict has allowed."""
     lines = []
     if exits := summary.facts.get(EXITS_EXCUSED):
-        when = "while a dependency was away"
+        when = "during or after the outage of a needed node"
         if summary.facts.get("faults", {}).get("kill-process"):
             when += ", or after the kill of one process"
         lines.append(f"  allowed:   {counted(exits, 'exit')} {when}")

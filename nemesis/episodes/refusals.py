@@ -21,8 +21,8 @@ from harness.history.operation import NEMESIS, SPARE_DELETE, Operation
 from harness.history.promised import ARGS, RESULT, is_call, is_read
 from nemesis.episodes.waits import wait_until
 
-_WRITES: Final = ("write", "add", "enqueue", "transfer")
-_READS: Final = ("read", "txn", "dequeue")
+WRITES: Final = ("write", "add", "enqueue", "transfer")
+READS: Final = ("read", "txn", "dequeue")
 """A correct system may refuse all other operations again and again."""
 _LEFT_TO_THE_ENDING: Final = ("cas", "delete", SPARE_DELETE, "compact", "acquire", "release")
 _RARE_KIND_NS: Final = SECOND_NS // 2
@@ -105,7 +105,7 @@ class Refusals:
         if workload_of(event.f) == "lock":
             return
         asked = [Refused("node", event.node)]
-        if f in _WRITES or (f == "txn" and any(step[0] != "r" for step in event.value)):
+        if f in WRITES or (f == "txn" and any(step[0] != "r" for step in event.value)):
             asked.append(Refused("writes"))
             if event.type == "ok":
                 self._writing.add(event.node)
@@ -120,7 +120,7 @@ class Refusals:
             self._ever_granted.update(asked)
             if self._has_jobs and event.f in _OF_JOBS:
                 self._see_jobs(event)
-        elif f in _WRITES or f in _READS:
+        elif f in WRITES or f in READS:
             self._last_failure.update(dict.fromkeys(asked, event))
 
     def _see_call(self, kind: str, event: Operation) -> None:

@@ -73,7 +73,7 @@ async def exit_after_kill(hosts, delay_s):
     return kinds.count(ExitExcused), kinds.count(Started), faults_in_force(world.trace())
 
 
-@pytest.mark.parametrize(("delay_s", "excused"), [(1, 1), (7, 0)])
-def test_the_main_process_may_exit_only_soon_after_the_kill(delay_s, excused):
-    """It is started again in both cases, and the kill is no fault that lasts."""
-    assert simulated(exit_after_kill, delay_s) == (excused, 2, [])
+@pytest.mark.parametrize("delay_s", [1, 7])
+def test_the_main_process_may_exit_after_the_kill_however_slowly(delay_s):
+    """It is started again, and the kill is no fault that lasts."""
+    assert simulated(exit_after_kill, delay_s) == (1, 2, [])

@@ -9,6 +9,7 @@ import pytest
 
 import reprise
 from commands.cli.output import print_summary
+from harness.scenario import WORKLOAD_RULES
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -114,10 +115,12 @@ def test_a_refusal_that_its_repair_does_not_cure_fails_the_search(tally):
     assert "repair did not help" in found["evidence"][0]["what"]
 
 
-def application(folder, script, steps, database="redis"):
+def application(folder, script, steps, database="redis", rules=None):
     system = folder / "app.toml"
     system.write_text(APPLICATION.format(script=script, database=database))
-    return reprise.run("set", **episode(system, steps))
+    arguments = episode(system, steps)
+    arguments["options"] |= {WORKLOAD_RULES: rules} if rules else {}
+    return reprise.run("set", **arguments)
 
 
 @pytest.mark.long("variants", gate=["redis"])
@@ -142,11 +145,12 @@ def test_a_dependency_is_repaired_unasked_while_its_worker_exits(database, requi
     [
         f"test -e ran && exit 1; touch ran; {WORKS}",
         f"{WORKS}; kill -SEGV $$",
+        f"{WORKS}; echo panic: order 17 has no price; exit 2",
         f"{WORKS}; echo 'malloc(): corrupted top size'; kill -ABRT $$",
     ],
 )
 def test_an_outage_excuses_no_other_exit(script, tmp_path):
-    """One worker never starts again, and the others have bugs of memory."""
+    """One worker never starts again, and the others have bugs of their own."""
     result = application(tmp_path, script, ["kill db-1", "sleep 300", "restore db-1"])
 
     assert result.valid is False
@@ -164,28 +168,28 @@ def test_an_outage_excuses_no_other_exit(script, tmp_path):
         ("power", "sleep 9; echo TimeoutError", False),
     ],
 )
-def test_a_late_exit_is_excused_only_at_a_connection_that_the_outage_broke(
+def test_earlier_rules_excuse_a_late_exit_only_at_a_connection_that_the_outage_broke(
     how, script, is_excused, tmp_path
 ):
     """The worker exits about eight seconds after its database has returned."""
     steps = [f"{how} db-1", "restore db-1", "sleep 9000"]
 
-    result = application(tmp_path, f"{script}; exit 1", steps)
+    result = application(tmp_path, f"{script}; exit 1", steps, rules=7)
 
     assert result.valid is is_excused
     assert result.facts.get("exits_during_outages", 0) == is_excused
 
 
 def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):
-    """The worker outlives the outage, and then ends for a reason of its own."""
+    """The worker outlives the outage, and takes eight seconds to sign off."""
     waits = "until redis-cli -h {db-1} ping; do sleep 0.1; done 2>/dev/null"
-    script = f"{WORKS}; {waits}; sleep 0.2; echo panic: order 17 has no price; exit 1"
+    script = f"{WORKS}; {waits}; sleep 8; echo stopped with 17 jobs left; exit 1"
 
-    result = application(tmp_path, script, ["kill db-1", "sleep 300", "restore db-1", "sleep 1500"])
+    result = application(tmp_path, script, ["kill db-1", "sleep 300", "restore db-1", "sleep 9500"])
     print_summary(result.data)
 
     assert result.valid is True
-    assert "1 of worker: panic: order N has no price" in capsys.readouterr().out
+    assert "1 of worker: stopped with N jobs left" in capsys.readouterr().out
 
 
 @pytest.mark.long("variants")

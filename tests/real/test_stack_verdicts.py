@@ -67,7 +67,7 @@ def test_a_valid_stack_has_ticks_and_a_history_for_each_store(verdict, tmp_path)
     assert said.startswith("VALID"), said
     assert "✓ redis: acknowledged elements survived" in said
     assert "✓ second: acknowledged elements survived" in said
-    assert "while a dependency was away" in said
+    assert "the outage of a needed node" in said
     assert "nothing but exits and logs was checked of worker" in said
     assert "no request went through your own code" in said
     part = next(tmp_path.glob("store/*/*/stores/second/history.jsonl"))

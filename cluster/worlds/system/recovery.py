@@ -1,5 +1,6 @@
-"""What follows when a node ends by itself: it is excused if a node that it needs was away or one of
-its processes was killed, and repaired if it refuses to start for an accepted cause.
+"""What follows when a node ends by itself: it is excused if it has run during an outage of a node
+that it needs or has lost one of its processes, and repaired if it refuses to start for an accepted
+cause.
 
 This module watches and acts. `ExitRules` decide, and the trace gets both for the checkers.
 """
@@ -9,16 +10,17 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Mapping, Sequence
+from math import inf
 from pathlib import Path
 from typing import Final, Protocol
 
 from cluster.rules import Rules
 from cluster.systems.dependency import Dependency
-from cluster.systems.last_words import blames_connection
+from cluster.systems.last_words import blamed_connection
 from cluster.systems.system import Service, System
 from cluster.trace import Event, ExitExcused, Fault, Repaired, Stopped
 from cluster.worlds.log_tail import log_tail
-from cluster.worlds.system import readiness
+from cluster.worlds.system import old_notice_times, readiness
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.members import Members
 from cluster.worlds.system.node import NodeSlot
@@ -26,12 +28,6 @@ from cluster.worlds.world import DiskCrash, DiskFault
 
 REPAIRS_MAX: Final = 3
 """How often in a row a node is repaired in vain."""
-NOTICE_NS: Final = 5_000_000_000
-"""How long after an outage a program may still find a connection broken by it, and how long it
-may take to exit after one of its processes was killed.
-"""
-NOTICE_IF_SERVING_NS: Final = 1_000_000_000
-"""Takes the place of `NOTICE_NS` for a program that has answered a client since the outage."""
 _REACTION_NS: Final = 1_000_000_000
 """A node that has lost a process may seem ready for so long, and only then restart the others."""
 _OUTPUT_BYTES: Final = 1 << 18
@@ -78,13 +74,7 @@ class _Repairs:
         """Held during a repair. Faults of the disk wait, because they are meant for the program."""
 
 
-def _may_notice(slot: NodeSlot, back_ns: int) -> bool:
-    """Return whether a process may only now notice the outage that has ended at `back_ns`."""
-    notice_ns = NOTICE_IF_SERVING_NS if slot.succeeded_ns > back_ns else NOTICE_NS
-    return slot.began_ns <= back_ns and time.monotonic_ns() <= back_ns + notice_ns
-
-
-def _has_lost_process(slot: NodeSlot, within_ns: int) -> bool:
+def _has_lost_process(slot: NodeSlot, within_ns: float) -> bool:
     lost_ns = slot.incarnations[-1].lost_process_ns
     return lost_ns is not None and time.monotonic_ns() <= lost_ns + within_ns
 
@@ -108,7 +98,7 @@ class Recovery(Members):
         self._back_ns: dict[str, int] = {}
         """CLOCK_MONOTONIC at which each needed node last returned."""
         self._watched: set[str] = set()
-        """The needed nodes whose replies the network has watched since they returned."""
+        """Under earlier rules: the needed nodes whose replies the network watches."""
 
     def _after_exit(self, slot: NodeSlot, ending: Stopped) -> None:
         repairs, rules = self._repairs[ending.node], self.exit_rules
@@ -162,7 +152,8 @@ class Recovery(Members):
             if is_calm() and not await readiness.not_ready(self.system, [slot]) and is_calm():
                 self._away.remove(node)
                 self._back_ns[node] = time.monotonic_ns()
-                if rules.asks_why and isinstance(slot.host, HostOnThisMachine):
+                watches = rules.asks_why and not self.rules.has_one_exit_rule
+                if watches and isinstance(slot.host, HostOnThisMachine):
                     owner = self._shared.owner(node)
                     await asyncio.to_thread(self._hosts.network.watch_replies, owner)
                     self._watched.add(node)
@@ -170,30 +161,33 @@ class Recovery(Members):
             await asyncio.sleep(readiness.READY_INTERVAL_S)
 
     def _missed_by(self, slot: NodeSlot) -> list[str]:
-        if _has_lost_process(slot, NOTICE_NS):
+        notice_ns = inf if self.rules.has_one_exit_rule else old_notice_times.NOTICE_NS
+        if _has_lost_process(slot, notice_ns):
             return [slot.node.name]
         needed = self.exit_rules.needs.get(slot.node.name, ()) if self.exit_rules else ()
         missed = [node for node in needed if self._has_missed(slot, node)]
         return missed or [node for node in needed if self._notices_late(slot, node)]
 
     def _has_missed(self, slot: NodeSlot, node: str) -> bool:
-        """Return whether an outage of `node` can be why the process of `slot` has just ended."""
+        """Return whether the process of `slot` has run during an outage of `node`."""
         needed = self._slots[node]
         if needed.is_done:
             return False
         # The application may notice a kill before we hear of the end of that process.
         if node in self._away or needed.intent or needed.host.killed_by is not None:
             return True
-        return _may_notice(slot, self._back_ns.get(node, 0))
+        back_ns = self._back_ns.get(node, 0)
+        is_in_time = self.rules.has_one_exit_rule or old_notice_times.is_in_time(slot, back_ns)
+        return slot.began_ns <= back_ns and is_in_time
 
     def _notices_late(self, slot: NodeSlot, node: str) -> bool:
-        """Return whether a process has ended at its first use of `node` since an outage."""
+        """Under earlier rules: whether a process has ended at its first use of `node` since."""
         if slot.intent or node not in self._watched or slot.began_ns > self._back_ns[node]:
             return False
         client, server = self._shared.owner(slot.node.name), self._shared.owner(node)
         return (
             client != server
-            and blames_connection(_last_output(slot), knows_node=self.rules.knows_errors_of_node)
+            and blamed_connection(_last_output(slot))
             and self._hosts.network.has_lost_touch(client, server)
         )
 

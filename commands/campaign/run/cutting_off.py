@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from ctypes import c_bool
-from math import inf
+from math import ceil, inf
 from typing import Final, TypeVar
 
 import msgspec
@@ -24,6 +24,12 @@ from harness.verdict import safety_checkers
 
 LOOK_S: Final = 0.05
 """How often a run in real time looks whether its time is up."""
+
+_USUAL_REST_S: Final = 90.0
+_WAITS: Final = 3
+"""A run may wait for a recovery and for earlier work after its faults, after its closing crash, and
+once more for late effects.
+"""
 
 AnyPlan = TypeVar("AnyPlan", bound=Planned)
 
@@ -84,12 +90,22 @@ def is_cut() -> bool:
     return may_be_cut() and time.time() >= cut_time_s()
 
 
-def cut_words(spent: str, *, is_first: bool, longest: str = "") -> str:
-    """Say that a run was cut off, and what it has `spent` its time on, and on what `longest`."""
+def budget_for_a_run(spent_s: float, rest_s: float = _USUAL_REST_S) -> str:
+    """Return a budget for a first run that has `spent_s`, and may need `rest_s` from its start on.
+
+    A search may start the nodes twice before the run that counts.
+    """
+    return f"{ceil((3 * spent_s + rest_s) / 60)}m"
+
+
+def cut_words(spent: str, *, is_first: bool, budget: str, longest: str = "") -> str:
+    """Say that a run was cut off, what it has `spent` its time on, and on what `longest`. A first
+    run needs this `budget`.
+    """
     spent = f" ({spent})" if spent else ""
     if not is_first:
         return f"the search ended before this run had a result{spent}"
-    words = f"the time was up before the first run had a result{spent}; give more (--budget)"
+    words = f"the time was up before the first run had a result{spent}; give it --budget {budget}"
     return f"{words}. {longest}" if longest else words
 
 
@@ -105,8 +121,10 @@ def for_safety(
     its time, and which work is `overdue`.
     """
     cut, now_s = _cuts[-1], time.time()
+    rest_s = plan.scenario.time_limit_s + _WAITS * plan.patience_s
     words = cut_words(
         cut.times.words(now_s),
+        budget=budget_for_a_run(sum(cut.times.seconds(now_s).values()), rest_s),
         is_first=cut.is_first and now_s >= cut.end_s,
         longest=longest_words(spent or cut.times.seconds(now_s)),
     )

@@ -55,6 +55,8 @@ class Planned(msgspec.Struct, frozen=True, kw_only=True):
     test: Test
     drawn: dict[str, Any]
     """The values that were drawn or given, for the results."""
+    patience_s: float = 0.0
+    """How long one wait of the run for a recovery and for earlier work may take."""
 
 
 def node_names(count: int) -> tuple[str, ...]:
@@ -171,6 +173,7 @@ def make_test(
     clocks: WallClocks,
     listed: Generatorish = None,
     before_faults: Sequence[Generatorish] = (),
+    warms_up_before: bool = False,
     after_healing: Sequence[Generatorish] = (),
     ending: Generatorish = None,
     signals: RunSignals | None = None,
@@ -178,7 +181,8 @@ def make_test(
     """Return the test of `scenario`: load and faults, healing, final operations, and `ending`.
 
     `strikes` has the operations of each nemesis that must strike. `clocks` takes part if a fault
-    changes wall clocks. `listed` is a load that the scenario spells out.
+    changes wall clocks. `listed` is a load that the scenario spells out. If it `warms_up_before`,
+    `before_faults` includes `WARM_UP_NS`.
     """
     exact = exact_faults(scenario.faults) if scenario.faults else None
     limit_ns = round(scenario.time_limit_s * SECOND_NS)
@@ -186,9 +190,12 @@ def make_test(
     exact_faults_checker = ExactFaults(scenario.faults, must_strike=must_strike)
     # Even an empty opening keeps the first events from exact faults.
     opening: Generatorish = None if scenario.rules.exact_faults_must_strike else []
+    faults_ns = faults.overrun * limit_ns
     if scenario.drawn.kind and faults.outlasts and not scenario.faults:
         # A slow first answer must not use up a short seed.
         opening, before_faults = [*before_faults] or opening, ()
+        faults_ns -= WARM_UP_NS if warms_up_before else 0
+    warm_up = [] if warms_up_before else [sleep(WARM_UP_NS)]
     return Test(
         name=scenario.name or scenario.workload,
         workload=scenario.workload,
@@ -199,11 +206,8 @@ def make_test(
         generator=arrange(
             workload,
             rate_hz=scenario.rate,
-            time_limit_ns=faults.overrun * limit_ns
-            + (OVERTIME_NS if _are_timed_episodes(scenario.faults) else 0),
-            faults=None
-            if scenario.faults
-            else [*before_faults, sleep(WARM_UP_NS), faults.generator],
+            time_limit_ns=faults_ns + (OVERTIME_NS if _are_timed_episodes(scenario.faults) else 0),
+            faults=None if scenario.faults else [*before_faults, *warm_up, faults.generator],
             exact=exact if listed is None else any_of(listed, exact),
             outlasts=faults.outlasts,
             opening=opening,

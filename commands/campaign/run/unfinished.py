@@ -11,7 +11,7 @@ from cluster.systems.services import own_nodes
 from cluster.worlds.masked_folder import mask_abandoned
 from commands.campaign.project.keeping import Used
 from commands.campaign.project.systems import is_file, load_system_of, name_of
-from commands.campaign.run.cutting_off import cut_words
+from commands.campaign.run.cutting_off import budget_for_a_run, cut_words
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.storing import store_finished
@@ -26,12 +26,13 @@ from harness.version import FORMAT
 
 
 def store_unfinished(
-    scenario: Scenario, folder: RunFolder, times: str, *, is_first: bool = True
+    scenario: Scenario, folder: RunFolder, times: str, took_s: float, *, is_first: bool = True
 ) -> Summary:
     """Complete `folder`, which may have logs and a part of a history. `times` says what the run
-    spent its time on, `is_first` whether it is the first of its search.
+    spent `took_s` on, `is_first` whether it is the first of its search.
     """
-    what = cut_words("; ".join(filter(None, [times, _waiting_for(folder)])), is_first=is_first)
+    spent = "; ".join(filter(None, [times, _waiting_for(folder)]))
+    what = cut_words(spent, is_first=is_first, budget=budget_for_a_run(took_s))
     is_named = is_file(scenario.system) or scenario.system in registered_systems()
     kind = load_system_of(scenario) if is_named else None
     secrets = secrets_of_system(kind)

@@ -179,7 +179,9 @@ class Runner(msgspec.Struct, frozen=True):
         attempt, record = result.attempt, result.record
         name = self._subject_of(attempt.scenario).run_name(attempt.scenario)
         folder = RunFolder(Path(record.run or self._store.new_folder(name, self.start_time)))
-        stored = store_unfinished(attempt.scenario, folder, record.what, is_first=attempt.is_first)
+        stored = store_unfinished(
+            attempt.scenario, folder, record.what, result.took_s, is_first=attempt.is_first
+        )
         return stored.run
 
     def remove(self, run: str) -> None:

@@ -12,12 +12,13 @@ from typing import Any, Final
 import msgspec
 
 from cluster.worlds.time_spent import SPENT, long_wait_words
+from commands.campaign.run.cutting_off import budget_for_a_run
 from commands.campaign.run.outcome import fact_total
 from commands.campaign.search.accounts import is_stuck
 from commands.campaign.search.fact_sums import summed_facts
 from commands.campaign.search.run_record import COUNTED, ERROR, NOT_STARTED, RunRecord
 from harness.checkers.checker import Valid
-from harness.checkers.run.accounts import unanswered_kinds
+from harness.checkers.run.accounts import SEARCH_LONGER, unanswered_kinds
 from harness.checkers.run.crash_facts import KINDS_OF_FAULT, kinds_without_effect, struck_kinds
 from harness.checkers.run.episode_facts import ENTRIES_DONE
 from harness.scenario import CRASH_REPLAY
@@ -75,7 +76,8 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
     if masked and not _makes_up_for(masked, [one for one in seeds if one.valid is True]):
         return SearchVerdict("unknown", masked[0])
     if not seeds:
-        return SearchVerdict("unknown", reasons=["no seed has ended"])
+        reason = f"no seed has ended; search longer (--budget {budget_for_a_run(wall_s)})"
+        return SearchVerdict("unknown", reasons=[reason])
     # Enough for all kinds of fault at this pace, and at least twice as long.
     budget = f"{ceil(wall_s * max(2, SEEDS_FOR_ALL_KINDS / len(seeds)) / 60)}m"
     facts = summed_facts(seeds)
@@ -99,10 +101,12 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
     if gaps := [words for fact, words in demands.guarantees.items() if not facts.get(fact)]:
         reasons.append(
             f"not exercised by any seed: {', '.join(gaps)}; "
-            f"give the search more time, or the nemesis {CRASH_REPLAY}"
+            f"give the search more time (--budget {budget}), or the nemesis {CRASH_REPLAY}"
         )
     if demands.all_operations:
-        reasons += [f"{one.workload}: {one.reason}" for one in unanswered_kinds([facts])]
+        for one in unanswered_kinds([facts]):
+            how_long = f" (--budget {budget})" if one.reason.endswith(SEARCH_LONGER) else ""
+            reasons.append(f"{one.workload}: {one.reason}{how_long}")
     if reasons:
         return SearchVerdict("unknown", reasons=reasons)
     missing = [one for one in missing if one not in in_vain]  # more time is no remedy

@@ -11,7 +11,7 @@ from cluster.node_names import OWN, service_of
 from cluster.systems.compose.deployment import Container, containers_of
 from cluster.systems.compose.programs import is_database
 from cluster.systems.dependency import Dependency
-from cluster.systems.last_words import reports_corruption
+from cluster.systems.last_words import crash_in, is_about_outage, reports_corruption
 from cluster.systems.services import is_worker, kind_of, services_of, stores_of
 from cluster.systems.system import System
 from cluster.trace import Event, Stopped
@@ -23,6 +23,20 @@ from harness.checkers.run.rejoin import broken_at
 
 _CRASHES: Final = ("SIGILL", "SIGBUS", "SIGFPE", "SIGSEGV")
 """Not SIGABRT: that is how an uncaught exception ends a program in C++."""
+
+
+def gives_up(ending: Stopped, output: str, *, was_struck: bool) -> bool:
+    """Return whether a process has chosen to end, or has ended at an error of an outage.
+
+    If it `was_struck` by the kill of one of its processes, that may be the error, and a wrapper
+    passes on its signal.
+    """
+    signal = signal_of(ending)
+    if signal == "SIGKILL":
+        return was_struck
+    if ending.exit_code and (crash := crash_in(output)):
+        return is_about_outage(crash, of_child=was_struck)
+    return not signal
 
 
 def acceptance_of(run: ResolvedRun) -> Acceptance:
@@ -66,6 +80,8 @@ class RulesOfRun:
         if not self.asks_why:
             return True
         if reports_corruption(output):
+            return False
+        if self._rules.has_one_exit_rule and not gives_up(ending, output, was_struck=was_struck):
             return False
         return was_struck or self._is_started_again(ending, trace)
 

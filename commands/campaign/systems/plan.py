@@ -6,6 +6,7 @@ from collections import ChainMap
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import cycle, islice
+from math import inf
 from typing import Any
 
 import msgspec
@@ -20,15 +21,21 @@ from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Tape
 from commands.campaign.run.images import IMAGE_OPTIONS
-from commands.campaign.run.shared_plan import Planned, make_test
+from commands.campaign.run.shared_plan import WARM_UP_NS, Planned, make_test
 from commands.campaign.systems.faults import awaits_work, system_faults
 from commands.campaign.systems.joint_scenarios import PROMISE, with_workloads
 from commands.campaign.systems.options import BURST, OF_RUNS
 from commands.campaign.systems.replication import replication_checkers
 from commands.campaign.systems.resolved_run import ResolvedRun
-from commands.campaign.systems.services import all_may_exit, excusing_exits, with_port_advice
+from commands.campaign.systems.services import (
+    all_may_exit,
+    excusing_exits,
+    port_advice,
+    with_port_advice,
+)
 from harness.checkers.checker import Checker
 from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.first_answers import FirstAnswers
 from harness.checkers.run.late_jobs import LateJobs
 from harness.checkers.run.node_agreement import NodeAgreement
 from harness.checkers.run.recovery import AWAIT_SERVICE
@@ -53,7 +60,9 @@ from harness.scenario import (
     Scenario,
     workloads_in,
 )
+from nemesis.episodes.schedule import EPISODES
 from nemesis.episodes.steps import EPISODE
+from nemesis.first_answers import AnswerWatch
 from nemesis.ready import ReadyNemesis
 from workloads.antithesis import TEST_COMMANDS
 from workloads.command_order import listed_load
@@ -167,7 +176,8 @@ def plan_system(
         is_hopeless = is_lost or (settings.is_drawn and _would_only_wait(signals))
         timeouts.end_load(hopeless=is_hopeless and bool(scenario.kind))
 
-    faults = system_faults(run, ReadyNemesis(end_load))
+    answers = _answer_watch(run, load)
+    faults = system_faults(run, ReadyNemesis(end_load, answers))
     package = faults.package
     if scenario.kind == TRIAL:
         package = msgspec.structs.replace(package, outlasts=True)
@@ -185,6 +195,7 @@ def plan_system(
         listed=listed,
         signals=signals,
         before_faults=[] if has_commands else [{"f": AWAIT_SERVICE}],
+        warms_up_before=answers is not None,
         after_healing=[{"f": CATCH_UP}, sleep(_pause_ns(load, clients))],
     )
     overtime_ns = _overtime_ns(scenario, system, load, limits.rejoin_ns, timeouts.final_ns)
@@ -196,6 +207,7 @@ def plan_system(
         scenario=scenario,
         test=test,
         drawn=drawn,
+        patience_s=clients.agree_ns / SECOND_NS,
         settings=settings,
         promise=load.promise,
         aside=load.aside,
@@ -227,6 +239,27 @@ def _settings(
     )
 
 
+def _awaits_answers(run: ResolvedRun) -> bool:
+    """Return whether `run` draws faults, and has a load that goes on until they may begin."""
+    scenario = run.scenario
+    is_listed = EXACT in scenario.options or scenario.workload == TEST_COMMANDS
+    draws_faults = bool({*run.nemeses} - {NO_NEMESIS}) and not scenario.faults
+    return run.rules.awaits_first_answers and draws_faults and not is_listed
+
+
+def _answer_watch(run: ResolvedRun, load: _Load) -> AnswerWatch | None:
+    if not _awaits_answers(run):
+        return None
+    actions = [one for promise in load.stated.values() for one in promise.actions.values()]
+    limit_ns = run.scenario.time_limit_s * SECOND_NS
+    return AnswerWatch(
+        [one.name for one in actions if one.weight],
+        has_known_kinds=load.promises.keys() <= {*JOINABLE, *load.stated},
+        warm_up_ns=WARM_UP_NS,
+        load_end_ns=inf if EPISODES in run.nemeses else limit_ns,
+    )
+
+
 def _would_only_wait(signals: RunSignals | None) -> bool:
     """Return whether a seed has failed already, and has an ending with long waits."""
     return bool(signals and signals.has_failed and (signals.is_stuck or signals.backlogs))
@@ -241,6 +274,7 @@ def _checkers(run: ResolvedRun, load: _Load, limits: RecoveryLimits) -> tuple[Ch
         *replication_checkers(
             run, limits.rejoin_ns, is_compared=bool(load.replicas), is_database=is_database
         ),
+        *([FirstAnswers(system.timeout_s, port_advice(system))] if _awaits_answers(run) else []),
         UnusedDisks(has_state=not load.promises.keys().isdisjoint(JOINABLE)),
         *([LateJobs()] if containers_of(system) else []),
         *([SharedData()] if scenario.kind == TRIAL else []),

@@ -191,7 +191,7 @@ def _checks_exits(checker: Checker) -> bool:
     return isinstance(inner, UnexpectedExits)
 
 
-def _port_advice(system: System) -> str:
+def port_advice(system: System) -> str:
     """Return what to add if no client gets through. Only a worker does without a port."""
     kind = type(system)
     if not is_worker(kind) or not has_client(kind) or containers_of(system):
@@ -201,17 +201,17 @@ def _port_advice(system: System) -> str:
 
 @contextmanager
 def naming_the_port(system: System) -> Iterator[None]:
-    """Add `_port_advice` to the failure of making the first client."""
+    """Add `port_advice` to the failure of making the first client."""
     try:
         yield
     except WorldFailed as failure:
-        failure.args = (f"{failure}{_port_advice(system)}",)
+        failure.args = (f"{failure}{port_advice(system)}",)
         raise
 
 
 def with_port_advice(checkers: Sequence[Checker], system: System) -> list[Checker]:
-    """Return `checkers` with `_port_advice`, for a client that connects only at its first call."""
-    advice = _port_advice(system)
+    """Return `checkers` with `port_advice`, for a client that connects only at its first call."""
+    advice = port_advice(system)
     return [
         checker.advising(advice) if isinstance(checker, Stats) else checker for checker in checkers
     ]

@@ -113,7 +113,8 @@ def _probed(scenario: Scenario, probe: Probe) -> frozenset[str]:
             methods = ask(resolve(store_scenario(scenario, folder)), folder, probe.until)
         except OutOfTime:
             folder.begin()
-            late = store_unfinished(scenario, folder, times.words(time.time()))
+            took_s = sum(times.seconds(time.time()).values())
+            late = store_unfinished(scenario, folder, times.words(time.time()), took_s)
         else:
             probe.store.remove(folder)
             return methods

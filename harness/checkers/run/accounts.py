@@ -26,6 +26,8 @@ USED_UP: Final = "_kinds_used_up"
 """The same for the undeclared refusal that a write has got since before the first fault."""
 FURTHER_KINDS: Final = "kinds"
 """The field of ``write-again`` with each further kind that it tried, and its last error or ""."""
+SEARCH_LONGER: Final = "search longer"
+"""How a reason ends to which a search adds the budget."""
 
 _SECOND_NS: Final = 1_000_000_000
 _ADVICE: Final = (
@@ -153,7 +155,7 @@ def _why_unanswered(f: str, accounts: Mapping[str, _Account]) -> str:
     for other in own.kind.needs_result_of:
         if all(one.value[RESULT] is None for one in accounts[other].successes):
             return f"`{f}` needs the result of `{other}`, which returns nothing"
-    return f"`{f}` was never called; search longer"
+    return f"`{f}` was never called; {SEARCH_LONGER}"
 
 
 class Unanswered(NamedTuple):

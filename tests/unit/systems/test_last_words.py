@@ -2,7 +2,9 @@
 
 import pytest
 
-from cluster.systems.last_words import blames_connection, reports_corruption
+from cluster.systems.last_words import blamed_connection, reports_corruption
+from cluster.trace import Stopped
+from commands.campaign.systems.exit_rules import gives_up
 
 LEAKS = """
 ==7==ERROR: LeakSanitizer: detected memory leaks
@@ -21,6 +23,14 @@ Traceback (most recent call last):
 {}
 """
 OVERFLOW = "poll.c:3:9: runtime error: signed integer overflow"
+
+UNCAUGHT = 'Traceback (most recent call last):\n  File "w.py", line 9, in <module>\n    work()\n'
+CAUGHT = UNCAUGHT.replace("<module>", "run")
+
+
+def is_allowed(output, exit_code=1, *, was_struck=False):
+    ending = Stopped(at_ns=1, node="n1", incarnation=1, cause="error", exit_code=exit_code)
+    return gives_up(ending, output, was_struck=was_struck)
 
 
 @pytest.mark.parametrize(
@@ -60,7 +70,8 @@ def test_a_report_after_a_lost_connection_is_seen(report):
 )
 def test_an_ordinary_exit_at_a_broken_connection_is_recognised(output):
     """Neither leaks nor a report that the program has survived make it a crash."""
-    assert blames_connection(output)
+    assert is_allowed(output)
+    assert blamed_connection(output)
     assert not reports_corruption(output)
 
 
@@ -68,11 +79,56 @@ def test_an_ordinary_exit_at_a_broken_connection_is_recognised(output):
     "output",
     [
         "",
-        "error: connection lost\npanic: order 17 has no price",
-        "KeyError: 'timeout'",
-        CHAIN.format("TimeoutError", "AttributeError: 'Connection' has no attribute 'reset'"),
+        "FATAL: could not fetch jobs, giving up",
+        f"{CAUGHT}KeyError: 17\n2027-01-01 10:00:00 INFO the worker has stopped",
+        f"{UNCAUGHT}redis.exceptions.BusyLoadingError: Redis is loading the dataset in memory",
+        f"{UNCAUGHT}psycopg.errors.DiskFull: could not extend file: No space left on device",
+        f"{UNCAUGHT}psycopg_pool.PoolTimeout: couldn't get a connection after 30.00 sec",
+        "panic: pq: the database system is starting up",
+        "w.rb:3:in `connect': Error connecting to Redis (Redis::CannotConnectError)",
+        "DBD::Pg::st execute failed: no connection to the server at w.pl line 7.",
+        CHAIN.format("ConnectionResetError: 104", "Stop: giving up").replace("main", "<module>"),
     ],
 )
-def test_another_error_is_not_about_the_connection(output):
+def test_a_program_may_give_up_in_its_own_words_or_at_an_error_of_the_outage(output):
+    """An error that it has survived is not why it ends."""
+    assert is_allowed(output)
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
+        "error: connection lost\npanic: order 17 has no price",
+        "KeyError: 'timeout'",
+        f"{UNCAUGHT}RuntimeError: worker thread died",
+        f"{UNCAUGHT}psycopg.errors.UniqueViolation: duplicate key value",
+        f"CRITICAL: connection lost\n{UNCAUGHT}ZeroDivisionError: division by zero",
+        CHAIN.format("TimeoutError", "AttributeError: 'Connection' has no 'reset'").replace(
+            "main", "<module>"
+        ),
+        "w.rb:3:in `run': undefined method `close' for nil:NilClass (NoMethodError)",
+        'Can\'t call method "id" on an undefined value at w.pl line 7.',
+    ],
+)
+def test_an_uncaught_error_that_is_not_about_the_connection_is_no_giving_up(output):
     """That also holds if it follows one that is."""
-    assert not blames_connection(output)
+    assert not is_allowed(output)
+
+
+@pytest.mark.parametrize(
+    ("output", "exit_code"),
+    [("", 137), (f"{UNCAUGHT}BrokenProcessPool: A child process terminated abruptly", 1)],
+)
+def test_the_death_of_a_child_explains_an_exit_only_if_one_was_killed(output, exit_code):
+    """A wrapper passes on the signal of its child."""
+    assert is_allowed(output, exit_code, was_struck=True)
+    assert not is_allowed(output, exit_code)
+
+
+def test_an_abort_is_allowed_only_as_an_uncaught_error_of_the_connection():
+    """That is how an exception ends a program in C++."""
+    thrown = "terminate called after throwing an instance of 'x'\n  what():  "
+
+    assert is_allowed(f"{thrown}Broken pipe", -6)
+    assert not is_allowed(f"{thrown}map::at", -6)
+    assert not is_allowed("connection lost", -6)

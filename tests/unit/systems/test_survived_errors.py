@@ -5,7 +5,7 @@ import io
 import pytest
 
 from cluster.backtraces import crash_behind
-from cluster.systems.last_words import blames_connection
+from cluster.systems.last_words import crash_in
 from cluster.systems.log_errors import LOG_ERRORS
 from cluster.telling_line import telling_line
 from cluster.worlds.system.log_search import find_matches
@@ -75,7 +75,7 @@ def test_the_error_that_ends_a_process_or_its_child_is_the_cause(log, cause):
 
 def test_a_program_may_give_up_in_its_own_words_after_a_lost_connection():
     """Its signature has these words, but an outage can still be why it has ended."""
-    assert blames_connection(traceback("main", RESET) + "the worker stops now\n")
+    assert not crash_in(traceback("main", RESET) + "the worker stops now\n")
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.backtraces import crash_behind
-from cluster.systems.last_words import blames_connection
+from cluster.systems.last_words import blamed_connection, crash_in, is_about_outage
 from cluster.telling_line import telling_line
 from cluster.worlds.disks.recording import source_lines
 from cluster.worlds.disks.recording.source_lines import SourceLine, is_runtime, is_standard
@@ -67,15 +67,15 @@ def test_the_root_of_an_error_of_node_decides(form, error, is_of_connection):
     output = form.replace("ERROR", error)
 
     assert crash_behind(telling_line(output), output).error == error
-    assert blames_connection(output) is is_of_connection
-    assert not blames_connection(output, knows_node=False)
+    assert is_about_outage(crash_in(output)) is is_of_connection
+    assert not blamed_connection(output)
 
 
 def test_the_cause_of_an_error_that_node_has_survived_excuses_nothing():
     """The program has ended for another reason."""
     survived = FETCH.replace("ERROR", "Error: read ECONNRESET")
 
-    assert not blames_connection(survived + EVENT.replace("ERROR", "Error: no price"))
+    assert not is_about_outage(crash_in(survived + EVENT.replace("ERROR", "Error: no price")))
 
 
 @pytest.mark.parametrize(

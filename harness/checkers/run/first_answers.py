@@ -1,0 +1,81 @@
+"""Checks that a system has worked before its first drawn fault.
+
+If it has not, the run makes no fault (`nemesis.first_answers`). That clients are not served later
+on says nothing about recovery then.
+"""
+
+from collections.abc import Iterator, Sequence
+from math import ceil
+from typing import Final
+
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import obstructed, untested
+from harness.checkers.run.recovery import AWAIT_SERVICE
+from harness.checkers.traits import Traits
+from harness.history.operation import Operation
+from harness.history.promised import is_call
+
+UNANSWERED: Final = "unanswered"
+"""The field of ``await-service`` that lists the operations without an answer."""
+IS_EARLY: Final = "is_early"
+"""Its field for a load that has ended before the recovery timeout."""
+
+_SECOND_NS: Final = 1_000_000_000
+
+
+class FirstAnswers:
+    """Returns unknown if an operation got no answer, with the option that helps.
+
+    A call may take `timeout_s`. `advice` is about a client that reaches nothing.
+    """
+
+    name = "first answers"
+    traits = Traits(promise="none", judges_part=True, scope="the run", explains_unknown=True)
+
+    def __init__(self, timeout_s: float, advice: str = "") -> None:
+        self._timeout_s, self._advice = timeout_s, advice
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`."""
+        wait = [one for one in run.history if one.f == AWAIT_SERVICE][:2]
+        if len(wait) < 2 or not wait[1].value.get(UNANSWERED):
+            return Verdict(valid=True)
+        began, ended = wait
+        f, *others = ended.value[UNANSWERED]
+        too = f" (nor did {', '.join(f'`{one}`' for one in others)})" if others else ""
+        what = (
+            f"before any fault, `{f}` got no answer for "
+            f"{(ended.time_ns - began.time_ns) / _SECOND_NS:.0f} s{too}, so no fault was made: "
+            f"{self._why([*_calls(run.history, f)], ended.time_ns)}"
+        )
+        if ended.value.get(IS_EARLY):
+            return untested(self.name, {}, f"{what}; or give a longer --time-limit")
+        return obstructed(self.name, {}, what)
+
+    def _why(self, calls: Sequence[tuple[float, Operation]], until_ns: int) -> str:
+        failed = [call for call in calls if call[1].time_ns <= until_ns and call[1].error]
+        failed = failed or [call for call in calls if call[1].error]
+        slow = [took_s for took_s, _ in failed if took_s >= self._timeout_s]
+        if 2 * len(slow) >= len(failed):
+            # Final operations may take longer, and so tell how slow the system is.
+            took_s = max((took_s for took_s, one in calls if one.type == "ok"), default=0)
+            measured = f", and a later one took {took_s:.1f} s" if took_s > self._timeout_s else ""
+            return (
+                f"{len(slow):,} calls took longer than {self._timeout_s:g} s{measured}; "
+                f"try -o timeout_s={ceil(3 * max(took_s, self._timeout_s))}, or a lower --rate"
+            )
+        last = failed[-1][1]
+        advice = "check the client, or raise recovery_timeout_s if the system serves that late"
+        if is_call(last.value) and last.type == "fail":
+            advice += "; declare a refusal that is right, as in operation(..., refusals=[...])"
+        return f"{len(failed):,} calls failed, the last with {last.error}; {advice}{self._advice}"
+
+
+def _calls(history: Sequence[Operation], f: str) -> Iterator[tuple[float, Operation]]:
+    """Yield the seconds and the completion of each call of `f`."""
+    began_ns: dict[int, int] = {}
+    for one in history:
+        if one.f == f and one.type == "invoke":
+            began_ns[one.process] = one.time_ns
+        elif one.f == f:
+            yield (one.time_ns - began_ns[one.process]) / _SECOND_NS, one
