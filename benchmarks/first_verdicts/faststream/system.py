@@ -36,7 +36,7 @@ class Producer:
 class Faststream(reprise.System):
     """The worker is the main node."""
 
-    services = {"broker": "rabbitmq nodes=1", "db": "redis"}  # noqa: RUF012
+    services = {"broker": "rabbitmq nodes=1", "db": "redis"}
     settle_s = 3  # RabbitMQ delivers again as soon as the connection of a consumer closes
 
     def environment(self, node: reprise.Node) -> dict[str, str]:

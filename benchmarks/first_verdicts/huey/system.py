@@ -29,7 +29,7 @@ class Producer:
 class Huey(reprise.System):
     """The worker is the main node."""
 
-    services = {"db": "redis"}  # noqa: RUF012
+    services = {"db": "redis"}
     settle_s = 3  # a failed task is retried by then; huey has no lease
 
     def environment(self, node: reprise.Node) -> dict[str, str]:

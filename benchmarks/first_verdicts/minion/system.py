@@ -17,7 +17,7 @@ def database_url(node: reprise.Node) -> str:
 class Minion(reprise.System):
     """The worker is the main node."""
 
-    services = {"db": "postgresql"}  # noqa: RUF012
+    services = {"db": "postgresql"}
     settle_s = 10  # missing_after, the next repair, the backoff and the waits for a job
 
     def environment(self, node: reprise.Node) -> dict[str, str]:

@@ -10,7 +10,7 @@ HERE = Path(__file__).parent
 class Sidekiq(reprise.System):
     """The worker is the main node."""
 
-    services = {"db": "redis"}  # noqa: RUF012
+    services = {"db": "redis"}
     settle_s = 12  # a first retry takes 1 s, up to 9 s of jitter and a poll; there is no lease
 
     def environment(self, node: reprise.Node) -> dict[str, str]:

@@ -38,7 +38,7 @@ class Producer:
 class Streaq(reprise.System):
     """The worker is the main node."""
 
-    services = {"db": "redis"}  # noqa: RUF012
+    services = {"db": "redis"}
     settle_s = 6  # idle_timeout, and one blocking read of the same length
 
     def environment(self, node: reprise.Node) -> dict[str, str]:

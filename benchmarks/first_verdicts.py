@@ -1,0 +1,65 @@
+"""The first verdict on released programs that had no part in the making of Reprise's rules.
+
+    python benchmarks/first_verdicts.py [NAME ...] [--seed 861000] [--out FOLDER]
+
+Each program in the folder first_verdicts gets an environment with this checkout's last commit, and
+one search of five minutes with the defaults. Its output is printed and kept. Only a reader can say
+whether a verdict is true; the README in that folder has the rule.
+
+Install the Debian packages in each packages.txt first. Those in a conda.txt need micromamba. Some
+programs run as another user, so everybody must be able to read the output folder.
+"""
+
+import argparse
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[1]
+PROGRAMS = ROOT / "benchmarks" / "first_verdicts"
+BUDGET = "5m"
+
+
+def install(program: Path, out: Path) -> list[Path]:
+    """Install what `program` needs, and Reprise beside it. Return the folders of their commands."""
+    own, conda = out / program.name, out / f"{program.name}-conda"
+    pip = [own / "bin" / "pip", "install", "--quiet"]
+    reprise = f"reprise-harness[systems] @ git+file://localhost{ROOT}"
+    if not own.exists():
+        subprocess.run([sys.executable, "-m", "venv", own], check=True)
+    requirements = [f"--requirement={one}" for one in program.glob("requirements.txt")]
+    subprocess.run([*pip, reprise, *requirements], check=True)
+    subprocess.run([*pip, "--force-reinstall", "--no-deps", reprise], check=True)
+    if (listed := program / "conda.txt").exists() and not conda.exists():
+        create = ["micromamba", "create", "--yes", "--quiet", "-p", conda, "-c", "conda-forge"]
+        subprocess.run([*create, *listed.read_text().split()], check=True)
+    return [own / "bin", conda / "bin"]
+
+
+def main() -> None:
+    """Search each chosen program once."""
+    names = sorted(one.parent.name for one in PROGRAMS.glob("*/system.py"))
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="NAME", help=", ".join(names))
+    parser.add_argument("--seed", type=int, default=861000)
+    parser.add_argument("--out", type=Path, default=Path(tempfile.gettempdir(), "first-verdicts"))
+    options = parser.parse_args()
+    if unknown := {*options.names} - {*names}:
+        parser.error(f"no such program: {', '.join(sorted(unknown))}")
+    out = options.out.resolve()
+    for name in options.names or names:
+        folders = install(PROGRAMS / name, out)
+        search = [folders[0] / "reprise", "search", f"--system={PROGRAMS / name / 'system.py'}"]
+        search += [f"--budget={BUDGET}", f"--seed={options.seed}", f"--store={out / 'store'}"]
+        path = os.pathsep.join([*map(str, folders), os.environ["PATH"]])
+        with (output := out / f"{name}-{options.seed}.txt").open("w") as file:
+            done = subprocess.run(
+                search, env=os.environ | {"PATH": path}, stdout=file, stderr=file, check=False
+            )
+        print(f"{output.read_text()}{name}: exit code {done.returncode}\n", flush=True)
+
+
+if __name__ == "__main__":
+    main()
