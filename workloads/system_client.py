@@ -43,7 +43,7 @@ KEY_BYTES_MAX = 200
 """Longer keys would be too long for many programs."""
 READER_IMPATIENCE = 4
 """The reader of a node waits this many times less than other clients, so that it asks
-again soon.
+again soon. A single node has no peer to fall behind, and would only pile up abandoned reads.
 """
 FAILURES_AT_ONCE, BACKOFF_NS = 10, SECOND_NS // 20
 """After so many failures in a row at a node its clients wait, or they would use up the rate."""
@@ -148,6 +148,8 @@ class NodeCaller:
         self._clients = clients
         self._thread = process % (clients.period or clients.threads + clients.readers)
         self._is_reader = self._thread >= clients.threads
+        is_alone = len(clients.nodes) == 1 and clients.rules.spares_single_nodes
+        self._is_impatient = self._is_reader and not is_alone
         self._was_refused = False
         self.tried = tried
         self.world = world
@@ -261,7 +263,7 @@ class NodeCaller:
             await writes_go.wait()
         began_ns = self._now_ns()
         timeout_ns = self._timeouts.of_call(self.node, began_ns)
-        if self._is_reader and not self._timeouts.is_final:
+        if self._is_impatient and not self._timeouts.is_final:
             timeout_ns //= READER_IMPATIENCE
         if self._clients.key_bytes and method in ("read", "write", "cas", "delete"):
             key, *rest = arguments

@@ -10,7 +10,7 @@ from typing import Final
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import obstructed, untested
-from harness.checkers.run.recovery import AWAIT_SERVICE
+from harness.checkers.run.recovery import AWAIT_SERVICE, TIMEOUT
 from harness.checkers.traits import Traits
 from harness.history.operation import Operation
 from harness.history.promised import is_call
@@ -55,13 +55,14 @@ class FirstAnswers:
     def _why(self, calls: Sequence[tuple[float, Operation]], until_ns: int) -> str:
         failed = [call for call in calls if call[1].time_ns <= until_ns and call[1].error]
         failed = failed or [call for call in calls if call[1].error]
-        slow = [took_s for took_s, _ in failed if took_s >= self._timeout_s]
+        # The reader of a node in a cluster gives up sooner than other clients.
+        slow = [s for s, one in failed if s >= self._timeout_s or one.error.startswith(TIMEOUT)]
         if 2 * len(slow) >= len(failed):
             # Final operations may take longer, and so tell how slow the system is.
             took_s = max((took_s for took_s, one in calls if one.type == "ok"), default=0)
             measured = f", and a later one took {took_s:.1f} s" if took_s > self._timeout_s else ""
             return (
-                f"{len(slow):,} calls took longer than {self._timeout_s:g} s{measured}; "
+                f"{len(slow):,} calls took longer than {min(slow, default=0):.1f} s{measured}; "
                 f"try -o timeout_s={ceil(3 * max(took_s, self._timeout_s))}, or a lower --rate"
             )
         last = failed[-1][1]

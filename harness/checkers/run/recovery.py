@@ -31,7 +31,7 @@ AWAIT_SERVICE = "await-service"
 """The wait of the nemesis before its first fault."""
 DEFECT = "the client raised "
 """How `harness.runner.workers` begins the error of a defective client."""
-_TIMEOUT = "TimeoutError"
+TIMEOUT = "TimeoutError"
 
 
 class Recovery:
@@ -66,7 +66,7 @@ class Recovery:
                 "all nodes are ready, but what failed has never succeeded; check the client: "
                 f"{errors[-1]}"
             )
-        slow = bool(errors) and errors[-1].startswith(_TIMEOUT)
+        slow = bool(errors) and errors[-1].startswith(TIMEOUT)
         hint = f" (a slow system needs a longer {'final' if slow else 'recovery'}_timeout_s)"
         if what:
             what += hint if slow else ""
