@@ -16,6 +16,12 @@ NO_DATA = "user.reprise.no_data"
 """Set on a new file whose name counts as durable."""
 UNSYNCED_FILE = ".reprise-unsynced"
 """A file at the mount point: `UnsyncedWork` as JSON, at the time when the file is opened."""
+CACHE_S = 0.01
+"""For how long the kernel may remember names and attributes. Without that it asks about each folder
+of each path, which is four of five requests of PostgreSQL.
+"""
+FORGETTING_S = 2 * CACHE_S
+"""How long to wait after a change that the kernel has not made itself. It rounds the time up."""
 
 
 class UnsyncedWork(msgspec.Struct, frozen=True):

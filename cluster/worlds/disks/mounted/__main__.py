@@ -35,9 +35,6 @@ def main() -> int:
     parser.add_argument(
         "--no-zeros", action="store_true", help="never keep a new length without the new bytes"
     )
-    parser.add_argument(
-        "--cache", type=float, default=0, help="seconds for which the kernel may remember names"
-    )
     arguments = parser.parse_args()
     try:
         from cluster.worlds.disks.mounted.operations import serve  # noqa: PLC0415 - may be missing
@@ -68,7 +65,6 @@ def main() -> int:
         zeros=not arguments.no_zeros,
     )
     operations = WithAssertionFile(volume, lambda: control.begin(operations), arguments.source)
-    operations.cache_s = arguments.cache
     try:
         serve(
             operations, arguments.mount, f"reprise-power:{os.getpid()}:{start_ticks(os.getpid())}"

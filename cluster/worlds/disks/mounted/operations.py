@@ -4,7 +4,7 @@ Requests are handled one at a time: libfuse's loop has one thread, and the contr
 same lock. During a slow fsync the disk goes on serving (`held_caller`). Where its caller cannot be
 held, it blocks the whole disk; power can be lost meanwhile, because the wait releases the lock.
 
-The kernel caches no attributes and names for longer than `Operations.cache_s`, and drops pages at
+The kernel caches no attributes and names for longer than `CACHE_S`, and drops pages at
 each open, so that programs see the state after a power loss.
 
 The kernel itself implements locks (flock, fcntl), for
@@ -31,7 +31,15 @@ from typing import Any, ParamSpec, TypeVar, cast
 import msgspec
 
 from cluster.ledger import legible
-from cluster.mount_protocol import MARK, NO_DATA, POWER_OFF, UNSYNCED_FILE, UnsyncedWork
+from cluster.mount_protocol import (
+    CACHE_S,
+    FORGETTING_S,
+    MARK,
+    NO_DATA,
+    POWER_OFF,
+    UNSYNCED_FILE,
+    UnsyncedWork,
+)
 from cluster.worlds.disks.mounted import libfuse
 from cluster.worlds.disks.mounted.caller import is_killed, span_to_sync
 from cluster.worlds.disks.mounted.crash_gate import CrashGate
@@ -124,8 +132,6 @@ class Operations:
     """The callbacks. Names and arguments of the methods are those of mfusepy's ``Operations``."""
 
     use_ns = True
-    cache_s = 0.0
-    """See `PowerDisk.cache_s`."""
 
     def __init__(self, volume: Volume, begin: Callable[[], None]) -> None:
         """`begin` is called once, when the mount works."""
@@ -215,7 +221,7 @@ class Operations:
     @_operation
     def link(self, target: str, source: str) -> None:
         self.volume.link(source[1:], target[1:])
-        time.sleep(2 * self.cache_s)  # until the old name shows the new number of links
+        time.sleep(FORGETTING_S)  # until the old name shows the new number of links
 
     @_operation
     def unlink(self, path: str) -> None:
@@ -420,8 +426,8 @@ def serve(operations: Operations, mount: str, label: str) -> None:
         use_ino=True,
         default_permissions=True,
         allow_other=as_root,
-        attr_timeout=operations.cache_s,
-        entry_timeout=operations.cache_s,
+        attr_timeout=CACHE_S,
+        entry_timeout=CACHE_S,
         negative_timeout=0,
     )
 

@@ -37,6 +37,7 @@ import msgspec
 
 from cluster.command_name import CALLED
 from cluster.ledger import LedgerRecord
+from cluster.mount_protocol import FORGETTING_S
 from cluster.worlds.disks.mounted.device import DeviceFault
 from cluster.worlds.disks.mounted.messages import (
     Arm,
@@ -187,8 +188,6 @@ class PowerDisk:
         self._owner = owner
         self._name_rule = name_rule
         self._zeros = zeros
-        self.cache_s = 0.0
-        """For how long the kernel may remember names and attributes; set it before `start`."""
         self._process: subprocess.Popen[str] | None = None
         self._private: Path | None = None
 
@@ -241,7 +240,7 @@ class PowerDisk:
         point has cut the power already, it is only restored.
         """
         self._request(PowerLoss(seed, in_order))
-        time.sleep(2 * self.cache_s)  # the kernel rounds up
+        time.sleep(FORGETTING_S)
 
     def power_on(self) -> None:
         """Restore the power if a crash point has cut it."""
@@ -335,7 +334,6 @@ class PowerDisk:
         folders = ["--source", str(self.source), "--mount", str(self.mount)]
         owner = [] if self._owner is None else ["--owner", *map(str, self._owner)]
         rule = ["--name-rule", self._name_rule, *([] if self._zeros else ["--no-zeros"])]
-        rule += ["--cache", str(self.cache_s)]
         module = [sys.executable, "-P", "-m", "cluster.worlds.disks.mounted"]
         return [*module, *folders, "--control", str(private / "control"), *rule, *owner]
 

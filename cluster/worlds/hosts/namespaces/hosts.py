@@ -25,7 +25,7 @@ from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.worlds.disks.mounted.power_disk import NameRule
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.namespaces.host import IsolatedHost
-from cluster.worlds.hosts.namespaces.image_host import CACHE_S, ImageHost
+from cluster.worlds.hosts.namespaces.image_host import ImageHost
 from cluster.worlds.hosts.namespaces.message_gate import MessageGate
 from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace, addresses, bridge_for, join
 from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
@@ -160,7 +160,6 @@ class IsolatedHosts:
         for host in self.hosts.values():
             self._undo.callback(host.close)
             host.opened = self._opened
-            host.disk.cache_s = CACHE_S if images else 0
             if self._seed is not None:
                 host.tear_by(self._seed)
         starts = [asyncio.to_thread(host.disk.start) for host in self.hosts.values()]

@@ -20,9 +20,6 @@ from cluster.worlds.images.node_files import NodeFiles, Site, filled
 if TYPE_CHECKING:
     from cluster.worlds.hosts.namespaces.first import Order
 
-CACHE_S = 0.01
-"""Every path of a program leads through its disk, and asking that about each folder is slow."""
-
 
 class ImageHost(IsolatedHost):
     """Its disk is the root folder of its programs. Call `fill` once that is mounted."""
