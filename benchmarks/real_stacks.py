@@ -1,0 +1,181 @@
+"""How long a search of a real stack takes for the faults that bb0d2ea6 had on its list, and what
+its processor time is spent on, beside that commit.
+
+    python benchmarks/real_stacks.py [--only rq,local] [--times 3] [--out FOLDER] [--alone]
+
+The stacks are the example on RQ, and procrastinate with the workarounds that bb0d2ea6 needs. Both
+commits search each in turns, with the defaults and the same seeds, until each of these faults has
+been completed in a valid seed. The table has the medians. Processor time is sampled from the
+processes of the search, so one that lives for less than a sample is left out.
+
+Each search leaves its result in the folder, so the same command goes on after an interrupt. Give
+another folder after a change of the code. With ``--alone`` only this checkout searches.
+"""
+
+import argparse
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections import Counter
+from contextlib import suppress
+from pathlib import Path
+from statistics import median
+from typing import Any, NamedTuple
+
+import psutil
+from other_commit import ROOT, clone_commit
+
+BASE = "bb0d2ea6"
+BUDGET = "15m"
+FIRST_SEED, SEEDS_APART = 870000, 1001
+SAMPLE_S = 0.25
+PROCRASTINATE = ROOT / "benchmarks" / "real_stacks" / "procrastinate"
+
+_OWN = ("clean stop", "crashes at messages", "kill of one process", "kill", "long pause")
+_OF_DATABASE = [f"db: {one}" for one in ("restart", "power loss", "lost replies", "partition")]
+_OF_MAIN = [f"system: {one}" for one in (*_OWN, "burst", "power loss")]
+
+
+class Stack(NamedTuple):
+    """The file of a system, and its list of faults at `BASE`."""
+
+    system: Path
+    entries: list[str]
+
+
+STACKS = {
+    "rq": Stack(
+        ROOT / "examples" / "applications" / "rq_on_redis" / "system.py",
+        [*_OF_DATABASE, *_OF_MAIN, *(f"worker: {one}" for one in _OWN)],
+    ),
+    "procrastinate": Stack(PROCRASTINATE / "with_workarounds.py", [*_OF_DATABASE, *_OF_MAIN]),
+}
+
+_REPORTING = """
+import json, os, sys
+from commands.campaign.search.recorder import Recorder
+from commands.cli.__main__ import main
+from harness.checkers.run.episode_facts import ENTRIES_DONE
+
+def record(self, result, record=Recorder.record, **more):
+    facts = result.record.facts if result.record.valid is True else {}
+    with open(os.environ["SEEDS_FILE"], "a") as file:
+        print(json.dumps([*facts.get(ENTRIES_DONE, ())]), file=file)
+    return record(self, result, **more)
+
+if __name__ == "__main__":
+    Recorder.record = record
+    sys.exit(main())
+"""
+"""The command line of either commit, which also writes down the entries that each seed has done."""
+
+
+def part_of(words: list[str]) -> str:
+    """Return which part of a search the process with this command is."""
+    command = " ".join(words)
+    if "cluster.worlds.disks.mounted" in command:
+        return "disk of the database" if "/db-1/" in command else "other disks"
+    if "postgres" in command[:40] or "redis-server" in command[:40]:
+        return "database"
+    if any(program in command for program in ("app.py", "shop.py", "rq.cli")):
+        return "application"
+    return "rest of Reprise"
+
+
+def sample(search: psutil.Process, seen: dict[tuple[int, float], tuple[str, float]]) -> None:
+    """Note the part and the processor seconds of each process of the search."""
+    with suppress(psutil.Error):
+        for one in [search, *search.children(recursive=True)]:
+            with suppress(psutil.Error), one.oneshot():
+                if words := one.cmdline():
+                    seen[one.pid, one.create_time()] = part_of(words), sum(one.cpu_times()[:2])
+
+
+def measure(
+    checkout: Path, stack: Stack, words: list[str], folder: Path, libraries: Path
+) -> dict[str, Any]:
+    """Search until the list is done. Return the seconds, in all and of each part."""
+    folder.mkdir(parents=True, exist_ok=True)
+    seeds, script = folder / "seeds.jsonl", folder / "reporting.py"
+    seeds.write_text("")
+    script.write_text(_REPORTING)
+    variables = {"SEEDS_FILE": str(seeds), "PYTHONPATH": f"{checkout}:{libraries}"}
+    command = [sys.executable, str(script), "search", f"--system={stack.system}", *words]
+    command += [f"--budget={BUDGET}", f"--store={folder / 'store'}", "--quiet"]
+    seen: dict[tuple[int, float], tuple[str, float]] = {}
+    left, began_s = {*stack.entries}, time.monotonic()
+    with (folder / "output.txt").open("w") as output:
+        search = psutil.Popen(
+            command, cwd=checkout, env=os.environ | variables, stdout=output, stderr=output
+        )
+        try:
+            while left and search.poll() is None:
+                sample(search, seen)
+                time.sleep(SAMPLE_S)
+                done = seeds.read_text().split("\n")[:-1]
+                left.difference_update(*map(json.loads, done))
+            took_s = time.monotonic() - began_s
+        finally:
+            if search.poll() is None:
+                search.send_signal(signal.SIGINT)
+            search.wait()
+    if left:
+        sys.exit(f"the search in {folder} has ended without {', '.join(sorted(left))}")
+    parts = Counter[str]()
+    for part, seconds in seen.values():
+        parts[part] += seconds  # type: ignore[assignment]  # it counts seconds
+    return {"seconds": took_s, "seeds": len(done), **parts}
+
+
+def prepare(out: Path) -> tuple[Path, Path]:
+    """Return the checkout of `BASE`, and the folder with the libraries of procrastinate."""
+    base, libraries = out / BASE, out / "libraries"
+    if not base.exists():
+        clone_commit(BASE, base)
+    if not libraries.exists():
+        install = [sys.executable, "-m", "pip", "install", "--quiet", "--target", libraries]
+        subprocess.run([*install, "-r", PROCRASTINATE / "requirements.txt"], check=True)
+    return base, libraries
+
+
+def print_medians(row: str, results: dict[str, list[dict[str, Any]]]) -> None:
+    """Print each figure of the commits, and their ratio."""
+    print(row)
+    for figure in dict.fromkeys(name for runs in results.values() for name in runs[0]):
+        medians = [median(run.get(figure, 0) for run in runs) for runs in results.values()]
+        ratio = f"{medians[-1] / medians[0]:6.2f}" if len(medians) > 1 and medians[0] else ""
+        print(f"  {figure:22}", *(f"{one:8.1f}" for one in medians), ratio, flush=True)
+
+
+def main() -> None:
+    """Measure the chosen rows."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--only", default="", help="stacks and worlds, with commas")
+    parser.add_argument("--times", type=int, default=3)
+    parser.add_argument("--out", type=Path, default=ROOT / "store" / "real-stacks")
+    parser.add_argument("--alone", action="store_true")
+    options = parser.parse_args()
+    out, only = options.out.resolve(), {*options.only.split(",")}
+    out.mkdir(parents=True, exist_ok=True)
+    base, libraries = prepare(out)
+    checkouts = {"now": ROOT} if options.alone else {BASE: base, "now": ROOT}
+    print(" " * 24, *(f"{name:>8}" for name in checkouts))
+    for name in [one for one in STACKS if one in only] or STACKS:
+        for world in [one for one in ("local", "sim") if one in only] or ("local", "sim"):
+            results: dict[str, list[dict[str, Any]]] = {commit: [] for commit in checkouts}
+            for turn in range(options.times):
+                words = [f"--world={world}", f"--seed={FIRST_SEED + turn * SEEDS_APART}"]
+                for commit, checkout in checkouts.items():
+                    folder = out / f"{name}-{world}-{turn}-{commit}"
+                    if not (stored := folder / "result.json").exists():
+                        result = measure(checkout, STACKS[name], words, folder, libraries)
+                        stored.write_text(json.dumps(result))
+                    results[commit].append(json.loads(stored.read_text()))
+            print_medians(f"{name} in {world}", results)
+
+
+if __name__ == "__main__":
+    main()
