@@ -93,6 +93,8 @@ class Rules:
     """The reader of a single node waits for an answer as long as other clients do."""
     awaits_first_answers = _Since(8)
     """Drawn faults wait until each operation of the load has got an answer."""
+    looks_for_stuck_nodes = _Since(8)
+    """When work is overdue or clients are not served, a run looks where its nodes wait."""
 
     @property
     def is_outdated(self) -> bool:

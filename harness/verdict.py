@@ -64,6 +64,8 @@ __all__ = [
 
 Explain = Callable[[Mapping[str, Verdict], Mapping[str, Traits], Sequence[Event]], None]
 """Adds to the findings of a failed run what only its kind of program can tell from the trace."""
+Annotate = Callable[[Verdict, Traits], Verdict]
+"""Adds to the findings of a checker before they are signed."""
 
 
 class FactCollision(HarnessError):
@@ -107,6 +109,7 @@ def judge(
     harness_error: str = "",
     acceptance: Acceptance = NOTHING_ACCEPTED,
     explain: Explain | None = None,
+    annotate: Annotate | None = None,
 ) -> Judgement:
     """Check `run` and return its judgement. Raises FactCollision, unless the `checkers` come from
     `harness.checkers.composition.compose_checkers`.
@@ -118,6 +121,7 @@ def judge(
         if checker.name in verdicts or checker.name in OWN:
             raise FactCollision(f"two checkers are called {checker.name!r}")
         verdict = with_earlier_losses(check_safely(checker, run), run.trace)
+        verdict = annotate(verdict, traits_of(checker)) if annotate else verdict
         verdicts[checker.name] = with_message_crashes(verdict, run.history)
     if run.options.get("groups", 1) > 1:
         _name_groups(verdicts.values())

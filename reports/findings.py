@@ -23,10 +23,11 @@ from harness.checkers.run.circumstances import (
     where_it_showed,
 )
 from harness.history.operation import NEMESIS
+from harness.records.stuck_nodes import WAITS
 from reports.code_places import frames_of_events, place_phrase
 from reports.element.crashes import Stack, crash_stacks, shown_stack
 from reports.element.in_history import answer_phrase
-from reports.element.steps import Step
+from reports.element.steps import STUCK, Step
 from reports.element.subject import Subject
 from reports.element.telling import ElementStory, element_story
 from reports.finding_context import Context
@@ -88,6 +89,8 @@ _SHOWN_FIELDS: Final = frozenset(
         "follows",
         "meaning",
         "stays_down",
+        "is_stuck",
+        "advice",
         "blocks_pass",
         "hides",
         "unchecked",
@@ -118,6 +121,7 @@ _SHOWN_FIELDS: Final = frozenset(
         CIRCUMSTANCES,
         FOLLOWED,
         UNSYNCED,
+        WAITS,
         ZEROS,
     }
 )
@@ -187,6 +191,7 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     more: list[tuple[str, str]]
     others: list[Occurrence]
     lines: list[Line]
+    """In order of time, but those about stuck nodes come first."""
     meaning: str = ""
     """See `Finding.meaning`."""
     left_out: str = ""
@@ -252,6 +257,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         sentences.append(f"Before this, {zeros_phrase(zeros)}.")
     sentences += filter(None, [_first_step_since_start(found, lines, context.trace)])
     has_epochs = name_of(found.invariant) in _ABOUT_EPOCHS or not found.meaning
+    sentences += [f"{found.advice.capitalize()}."] if found.advice else []
     if found.is_accepted:
         sentences.append("This cause is accepted, so it does not fail the run.")
     rows = [_differing(row) for row in found.get("rows", ())]
@@ -274,7 +280,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         times=int(found.get("times") or 1),
         more=[*_answered(found, named, context.trace), *_further(found)],
         others=[_other(one) for one in kind.others],
-        lines=sorted(lines, key=lambda line: line.at_us),
+        lines=sorted(lines, key=lambda line: (line.sign != STUCK, line.at_us)),
         left_out=", ".join(counted(count, what) for what, count in left_out.items() if count),
         spans_us=[(one.invoked.time_ns // 1000, one.ended.time_ns // 1000) for one in shown],
         rows=rows,
@@ -300,8 +306,8 @@ def _lost_files(
     lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
     files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
     zeros = found.get(ZEROS, [])
-    if found.is_consequence and not element.subject and not found.get("node"):
-        files, zeros = [], []  # the card of its cause has those that matter
+    if found.is_stuck or (found.is_consequence and not element.subject and not found.get("node")):
+        files, zeros = [], []  # they explain no hang, and the card of a cause has those that matter
     elif element.subject or found.get("node"):
         nodes = {line.who for line in lines if line.sign == "work_lost"}
         nodes = nodes if element.subject else {found["node"]}
@@ -327,6 +333,7 @@ def _step_line(step: Step, at_ns: int) -> Line:
         sign=step.sign,
         text=step.text,
         here=False,
+        stack=step.stack,
     )
 
 
@@ -471,7 +478,7 @@ def _story(
         events += [*{id(one.begin): one.begin for one in ranked}.values()][:FAULTS_MAX]
         since_ns = min((one.invoked.time_ns for one in named), default=at_ns)
         events += leaders_between(since_ns, at_ns, trace)
-        events += lost_work(events, known_ns, trace)
+        events += [] if found.get("is_stuck") else lost_work(events, known_ns, trace)
     words = with_both_ends([*events, *crashes], trace)
     shown = {id(event) for event in (*events, *crashes)}
     stacks = crash_stacks(context.stacks, trace)

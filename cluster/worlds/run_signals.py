@@ -43,6 +43,8 @@ class RunSignals(msgspec.Struct):
     """Whether the history so far is invalid, so that further faults would only cost time."""
     is_stuck: bool = False
     """Whether the system does not work with all faults undone. A further one might cure it."""
+    is_overdue: bool = False
+    """Whether the ending has waited in vain for work."""
     replicas_differ: bool = False
     """Whether an episode has waited in vain for them to agree, so that the ending need not."""
     gap_ns: int = 0

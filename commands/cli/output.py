@@ -374,6 +374,7 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
             text += f" (and {len(kind.others):,} more like it{cap})"
         if is_cause(kind.first):
             lines += wrapped("  broken:    ", kind.first.meaning)
+        text += f"; {kind.first.advice}" if kind.first.advice and is_cause(kind.first) else ""
         lines += wrapped("  ! ", text)
     if followers:
         lines.append(f"  ! with {counted(len(followers), 'consequence')} in the report")

@@ -104,6 +104,12 @@ class Acceptance(msgspec.Struct, frozen=True):
     def _sighting(self, found: Finding, faults: FaultsBefore | None) -> Sighting:
         signature, rough = cause_in(found).signature, rough_cause_in(found).signature
         before, to_blame = faults.of(found) if faults else (frozenset[str](), frozenset[str]())
+        if found.is_stuck:
+            # What a look has seen must not change the verdict, so an entry need not name it.
+            plain = self._sighting(found.replace(is_stuck=False, signed_place=""), faults)
+            if plain.is_accepted:
+                return plain
+            to_blame &= {REPAIR}  # its place tells more than the faults before it
         weaknesses = self.weaknesses.get(found.node or found.store, ())
         known = max(known_as(str(_entry(one, to_blame)), weaknesses) for one in (signature, rough))
         of_dependency = bool(known) and not faults and found.node in self.dependencies

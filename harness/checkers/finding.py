@@ -20,6 +20,8 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     """A sentence that is shown in place of that line."""
     meaning: str = ""
     """The guarantee or property that it has broken, such as ``synced writes must survive``."""
+    advice: str = ""
+    """Of a wait in vain: the option with which Reprise waits longer."""
 
     # With `checker` these make the signature, see `harness.checkers.signature`.
     invariant: str = ""
@@ -35,7 +37,7 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     tokens, or the assert of a rule.
     """
     signed_place: str = ""
-    """The function of the program in which that error arose."""
+    """The function of the program in which that error arose, or in which a node `is_stuck`."""
 
     is_consequence: bool = False
     """Whether it merely follows from another finding, see `harness.checkers.consequences`."""
@@ -47,6 +49,8 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     """Whether it does not fail the run, see `harness.checkers.acceptance`."""
     stays_down: bool = False
     """Whether its node did not serve at the end of the run."""
+    is_stuck: bool = False
+    """Whether a node was stuck on a dead connection, see `harness.records.stuck_nodes`."""
     blocks_pass: bool = False
     """Of an unknown verdict: whether the program, its client or a defect gave the reason. A second
     try would only hide that.

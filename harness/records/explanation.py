@@ -25,6 +25,7 @@ class Frame(msgspec.Struct, frozen=True, kw_only=True):
     def words(self) -> str:
         """The call as a story shows it."""
         file = "/".join(self.file.split("/")[-2:])  # a whole path would push the line out of sight
+        file = self.file.partition("-packages/")[2] or file
         place = f"{file}:{self.line}" if self.line else file
         text = f"in {self.function} ({place})" if place else f"in {self.function}"
         return f"{text}: {self.source.strip()}" if self.source else text

@@ -14,6 +14,7 @@ from cluster.node_names import service_of
 from cluster.requests import Request
 from cluster.worlds import time_spent
 from cluster.worlds.damage import DamageImpossible
+from cluster.worlds.look import Looks
 from cluster.worlds.run_settings import rules_of, settings_of
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
@@ -188,6 +189,8 @@ class _Runner:
             self._note_cut()
         if self._signals.replicas_differ:  # no calm has followed, but the finding names installs
             self._installs.all_have_caught_up()
+        if self._course.is_stuck() and isinstance(self._world, Looks):
+            await self._world.look()
         await self.undo()
         if self._course.is_stuck() and (self._settings.is_drawn or done.get("is_overdue")):
             self._signals.is_stuck = True

@@ -2,12 +2,14 @@
 
 from typing import Final
 
-from reports.element.steps import BEFORE_THE_END, LOG, MESSAGE, STALL, WRITE
+from reports.element.steps import BEFORE_THE_END, DEAD_WAIT, LOG, MESSAGE, STALL, STUCK, WAIT, WRITE
 from reports.findings import Card, Line
 
 LINES_MAX: Final = 8
 STEPS_MAX: Final = 3
 """For the reference cluster, whose steps have a second line each."""
+_STUCK_MAX: Final = 2
+_CALLS_MAX: Final = 3
 _TEXT_MAX: Final = 120
 _OUTCOMES: Final = ("ok", "info", "fail")
 
@@ -16,21 +18,29 @@ def short_story(card: Card) -> list[str]:
     """Return a heading and the most telling lines; nothing without an element or code."""
     if any(line.place for line in card.lines):
         return _last_steps(card)
-    lines = [line for line in card.lines if line.sign != "invoke"]
+    stuck = [line for line in card.lines if line.sign == STUCK][:_STUCK_MAX]
+    rest = [line for line in card.lines if line.sign not in (STUCK, WAIT)]
+    shown = [*stuck, *_most_telling(rest, card, LINES_MAX - len(stuck))]
+    name = card.subject or ("who is stuck" if stuck else "the last crash")
+    return _told(name, shown, card) if shown else []
+
+
+def _most_telling(all_lines: list[Line], card: Card, count: int) -> list[Line]:
+    lines = [line for line in all_lines if line.sign != "invoke"]
     if not card.subject:
-        lines = [line for line in lines if line.stack and line.stack.own][-1:]
+        lines = [one for one in lines if one.stack and one.stack.own and one.sign != DEAD_WAIT][-1:]
     if not lines:
         return []
     fault = next((line for line in lines if line.is_nearest_fault), lines[-1])
     request = next((line for line in lines if line.sign in _OUTCOMES), None)
-    if request and fault.at_us < request.at_us and card.lines[0].sign == "invoke":
+    if request and fault.at_us < request.at_us and all_lines[0].sign == "invoke":
         # Its late answer alone would suggest that the request came after the fault.
-        request = card.lines[0]
+        request = all_lines[0]
         lines.insert(0, request)
 
     def rank(line: Line) -> tuple[int, int]:
         distance_us = abs(line.at_us - fault.at_us)
-        if line.here or line is fault or line is request or line.sign == STALL:
+        if line.here or line is fault or line is request or line.sign in (STALL, DEAD_WAIT):
             return 0, distance_us
         if line.sign == LOG and line.text.startswith(BEFORE_THE_END):
             return 2, distance_us
@@ -42,9 +52,8 @@ def short_story(card: Card) -> list[str]:
             return (1 if line.who == fault.who else 2), distance_us
         return (2 if line.sign in ("stopped", *_OUTCOMES) else 3), distance_us
 
-    kept = {*map(id, sorted(lines, key=rank)[:LINES_MAX])}
-    shown = [line for line in lines if id(line) in kept]
-    return _told(card.subject or "the last crash", shown, card)
+    kept = {*map(id, sorted(lines, key=rank)[:count])}
+    return [line for line in lines if id(line) in kept]
 
 
 def _last_steps(card: Card) -> list[str]:
@@ -61,10 +70,16 @@ def _told(name: str, shown: list[Line], card: Card) -> list[str]:
     told = [f"{name} ({len(shown)} of {len(card.lines)} lines of the report)"]
     for line in shown:
         start = f"{line.at_us / 1e6:8.3f} s  {line.who or 'network':<{width}}  "
-        told.append(start + _cut(line.text))
-        if place := line.place or next(iter(line.stack.own if line.stack else ()), ""):
-            told.append(" " * len(start) + _cut(place))
+        first, *more = _rows(line)
+        told += [start + _cut(first), *(" " * len(start) + _cut(row) for row in more)]
     return told
+
+
+def _rows(line: Line) -> list[str]:
+    """Return the text of a line, and the code behind it."""
+    if line.sign in (STUCK, DEAD_WAIT) and line.stack:
+        return [*line.text.split("; "), *(line.stack.own[-_CALLS_MAX:] or [line.stack.remark])]
+    return [line.text, *([line.place] if line.place else line.stack.own[:1] if line.stack else [])]
 
 
 def _deed(line: Line) -> tuple[str, str]:

@@ -10,12 +10,16 @@ from typing import Final
 
 import msgspec
 
+from reports.element.crashes import Stack
 from reports.wording import time_phrase
 
 LOG: Final = "log"
 MESSAGE: Final = "message"
 WRITE: Final = "write"
 STALL: Final = "stall"
+STUCK: Final = "stuck"
+DEAD_WAIT: Final = "dead-wait"
+WAIT: Final = "wait"
 """The signs of lines that only the story of an element has."""
 
 BEFORE_THE_END: Final = "before it ended,"
@@ -37,6 +41,7 @@ class Step(msgspec.Struct, eq=False):
     text: str
     peer: str = ""
     lost_ns: int = -1
+    stack: Stack | None = None
 
 
 class _Group(msgspec.Struct):

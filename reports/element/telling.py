@@ -11,6 +11,7 @@ from cluster.trace import Fault, Started, Stopped
 from cluster.worlds.activity import DATA_BYTES
 from harness.history.paired import NEVER
 from harness.history.promised import is_call
+from harness.records.stuck_nodes import waits_in
 from reports.element.in_activity import last_deeds, search_activity
 from reports.element.in_history import (
     episodes,
@@ -23,6 +24,7 @@ from reports.element.in_logs import last_lines, search_log, untimed_lines
 from reports.element.needle import Needle
 from reports.element.steps import BEFORE_THE_END, LOG, MESSAGE, STALL, WRITE, Mentions, Step
 from reports.element.subject import Subject, subject_of
+from reports.element.waits import wait_steps
 from reports.fault_spans import PairedFault, paired_faults
 from reports.finding_context import Context
 from reports.finding_operations import Named
@@ -60,7 +62,20 @@ class ElementStory(msgspec.Struct, frozen=True, kw_only=True):
 def element_story(
     found: Mapping[str, Any], named: Sequence[Named], at_ns: int, context: Context
 ) -> ElementStory:
-    """Return the story of a finding that was seen at `at_ns`; it is empty without an element."""
+    """Return the story of a finding that was seen at `at_ns`; it is empty without an element, and
+    without a look at the nodes.
+    """
+    story = _of_element(found, named, at_ns, context)
+    waits = waits_in(found)
+    losses_ns = {one.power_lost_ns for one in waits if one.is_stuck}
+    losses = [one for one in paired_faults(context.trace) if one.begin.at_ns in losses_ns]
+    faults = [*losses, *(one for one in story.faults if one not in losses)]
+    return msgspec.structs.replace(story, steps=[*story.steps, *wait_steps(waits)], faults=faults)
+
+
+def _of_element(
+    found: Mapping[str, Any], named: Sequence[Named], at_ns: int, context: Context
+) -> ElementStory:
     subject = subject_of(found, named)
     if subject is None:
         return _without_subject(found, named, at_ns, context)
@@ -86,8 +101,8 @@ def element_story(
     if _is_overdue(found):
         stall, causes = _stall(until_ns, context)
         faults += [one for one in causes if all(one.begin.node != own.begin.node for own in faults)]
-        served = {one.ended.node for one in shown}
-        steps += [*stall, *_last_signs(mentions, last_messages, served, until_ns, context)]
+        cleared = _not_suspected(found, shown, context)
+        steps += [*stall, *_last_signs(mentions, last_messages, cleared, until_ns, context)]
     return ElementStory(
         subject=subject,
         operations=[*shown, *reads],
@@ -114,10 +129,10 @@ def _without_subject(
     faults = [one for one in paired_faults(context.trace)[::-1] if one.begin.at_ns <= until_ns]
     steps = []
     if _is_overdue(found):
-        served = {one.ended.node for one in named}
+        cleared = _not_suspected(found, named, context)
         steps = [
             *_stall(until_ns, context)[0],
-            *_last_signs(Mentions(), {}, served, at_ns, context),
+            *_last_signs(Mentions(), {}, cleared, at_ns, context),
         ]
     return ElementStory(
         steps=steps,
@@ -227,10 +242,23 @@ def _episode(value: Mapping[str, Any]) -> str:
     return f"the episode: {'main nodes' if service == OWN else service}{space}{role}: {fault}"
 
 
+def _not_suspected(
+    found: Mapping[str, Any], operations: Sequence[Named], context: Context
+) -> set[str]:
+    """Return the nodes whose last signs say nothing: all that are not stuck, if one is. Else those
+    that have served, and the dependencies, at which no look is taken.
+    """
+    waits, nodes = waits_in(found), {log.node for log in context.logs}
+    if stuck := {one.node for one in waits if one.is_stuck}:
+        return nodes - stuck
+    served = {one.ended.node for one in operations} if len(nodes) > 1 else set()
+    return served | (nodes - {one.node for one in waits} if waits else set())
+
+
 def _last_signs(
     mentions: Mentions,
     messages: Mapping[str, Step],
-    served: set[str],
+    cleared: set[str],
     until_ns: int,
     context: Context,
 ) -> list[Step]:
@@ -245,7 +273,7 @@ def _last_signs(
     stopped = [
         steps
         for node, steps in signs.items()
-        if steps and (node not in served or len(signs) == 1)
+        if steps and node not in cleared
         if max(step.at_ns for step in steps) - _SOON_NS < mentions.last_ns.get(node, NEVER)
         if mentions.last_ns.get(node, 0) < until_ns - _SOON_NS
     ]

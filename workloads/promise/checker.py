@@ -230,6 +230,8 @@ class _Judge:
             self._undecided.append(f"{whole}; but a node is down or has a broken disk")
         elif unmet.wait is Wait.OVERDUE:
             self._report(unmet.rule, Breach(words, unmet.error), last)
+            option = "settle_s" if unmet.rule.within_s is None else "the within_s of the rule"
+            self.evidence[-1]["advice"] = f"if your program may take longer, raise {option}"
         elif unmet.wait is Wait.STILL_CHANGING:
             self.obstacles.append(
                 f"{whole}; but the answers were still changing, so lower the --rate or raise "

@@ -133,6 +133,7 @@ class Ending:
             one.wait is not Wait.GOES_ON for one in unmet
         )
         self._is_lost |= is_over
+        self._signals.is_overdue |= is_over and bool(unmet)
         return is_over or not unmet
 
     def _writes(self) -> int:

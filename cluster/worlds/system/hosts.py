@@ -127,6 +127,9 @@ class HostOnThisMachine(Protocol):
     def shorten_keepalives(self) -> None:
         """Let sockets that ask for keep-alives send them after a second, not after two hours."""
 
+    def processes(self) -> list[int]:
+        """Return the ids of all processes of the program, in real time."""
+
     def children(self) -> list[ProcessFacts]:
         """Return the processes of the program that may be killed alone."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import closing, nullcontext
 from functools import partial
 from pathlib import Path
@@ -24,6 +24,7 @@ from cluster.node_names import OWN, by_service, first_service, service_of
 from cluster.requests import CrashOrder
 from cluster.rules import NEWEST_RULES, Rules
 from cluster.systems.compose.deployment import containers_of
+from cluster.systems.dependency import Dependency
 from cluster.systems.secrets_around import secrets_of_system
 from cluster.systems.services import client_nodes, methods_of_stores, services_of, stores_of
 from cluster.systems.system import System, changes_members
@@ -31,6 +32,7 @@ from cluster.trace import Fault, Stopped
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed, how_to_wait_longer, unknown_exit
 from cluster.worlds.linux.machine_speed import load_per_core, processor_slowness
+from cluster.worlds.look import Look
 from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.real_time.event_loop import ending_nodes
 from cluster.worlds.run_settings import RunSettings
@@ -50,10 +52,11 @@ from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.system.container_commands import ContainerCommands
 from cluster.worlds.system.declared_ports import PortWatch
 from cluster.worlds.system.dependencies import FirstStart, first_start_s
-from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.leadership import Leadership
 from cluster.worlds.system.library_logs import library_logs_in
 from cluster.worlds.system.node import NodeSlot, matches
+from cluster.worlds.system.open_connections import views_of
 from cluster.worlds.system.port_history import PortHistory
 from cluster.worlds.system.preparation import make_slots, prepare
 from cluster.worlds.system.programs import program_versions, service_versions
@@ -104,6 +107,8 @@ class SystemWorld(Recovery):
         self.awaited: Mapping[str, str] = {}
         self.awaited_since_ns = 0
         """See `nemesis.ready.AwaitedNodes`."""
+        self.at_look: Callable[[Look], None] | None = None
+        """In real time, another thread calls it for each `look`."""
 
     def run(self, main: Coroutine[Any, Any, None]) -> None:
         """See `WallTimeline`. However it ends, its errors, logs and disks are masked."""
@@ -305,6 +310,25 @@ class SystemWorld(Recovery):
         raise WorldFailed(f"the disk of {node} is not one of the reference cluster")
 
     # -- observation -------------------------------------------------------------------------------
+
+    async def look(self) -> None:
+        """See `cluster.worlds.look.Looks`."""
+        own = [name for name, one in self._slots.items() if not isinstance(one.service, Dependency)]
+        if self.rules.looks_for_stuck_nodes:
+            await self._show(own)
+
+    async def _show(self, names: list[str]) -> None:
+        hosts = {name: slot.host for name, slot in self._slots.items()}
+        here = {name: one for name, one in hosts.items() if isinstance(one, HostOnThisMachine)}
+
+        def show(at_look: Callable[[Look], None]) -> None:
+            time_ns, addresses = self.now_ns(), {name: one.address for name, one in hosts.items()}
+            pids = {name: host.processes() for name, host in here.items()}
+            views = tuple(views_of(names, pids, addresses, self.now_ns))
+            at_look(Look(time_ns=time_ns, nodes=views, secrets=self._secrets.known))
+
+        if self.at_look is not None:
+            await asyncio.to_thread(show, self.at_look)
 
     def connect(self, node: str) -> SystemConnection:
         """See `World`. Calls the methods of the system's client."""

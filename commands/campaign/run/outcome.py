@@ -31,7 +31,7 @@ from harness.records.explanation import CodePlaces, CrashStack, add_to_explanati
 from harness.run_result import RunResult
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
-from harness.verdict import Explain, judge, results
+from harness.verdict import Annotate, Explain, judge, results
 from harness.version import FORMAT
 
 __all__ = ["Finished", "environment", "final_state", "judge_run", "store_run", "store_stacks"]
@@ -75,6 +75,7 @@ def judge_run(
     unmet_faults: Sequence[Fault] = (),
     acceptance: Acceptance | None = None,
     explain: Explain | None = None,
+    annotate: Annotate | None = None,
     **about_the_run: Any,
 ) -> Finished:
     """Judge a finished run. `raft` checks the Raft invariants: during a simulated run, after a real
@@ -103,6 +104,7 @@ def judge_run(
         harness_error=journal.first_error,
         acceptance=acceptance or Acceptance(scenario.accept),
         explain=explain,
+        annotate=annotate,
     )
     if scenario.must_strike and judgement.valid != "unknown":
         # Replays and regression tests are made from the stored scenario. After a fix, their crash

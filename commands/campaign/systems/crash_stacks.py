@@ -7,11 +7,13 @@ import shutil
 import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Final
 
 from cluster.ledger import legible
+from cluster.masking.mask import Mask, Secrets
 from cluster.node_names import service_of
 from cluster.worlds.disks.recording.source_lines import (
     SourceLine,
@@ -22,7 +24,8 @@ from cluster.worlds.disks.recording.source_lines import (
     symbols_at,
 )
 from cluster.worlds.hosts.simulator.armed_calls import ArmedCall
-from commands.campaign.systems.python_stacks import NoStack, python_stack, runs_python
+from cluster.worlds.look import NativeStack
+from commands.campaign.systems.python_stacks import NoStack, python_threads, runs_python
 from harness.records.explanation import CrashStack, Frame
 
 STACKS_MAX: Final = 200
@@ -46,32 +49,43 @@ class StackTaker:
         lines: list[SourceLine] = []
         try:
             lines = self._lines(call)
-            why = "" if any(one.number for one in lines) else _why_no_lines(call)
+            why = "" if any(one.number for one in lines) else why_no_lines(call.pid)
         except NoStack as reason:
             why = str(reason)
         except (OSError, ValueError, subprocess.SubprocessError) as error:
             why = f"the process could not be read ({error}); try replay --debug"
-        mask = call.secrets.mask()
-
-        def shown(text: str) -> str:
-            return legible(mask.text(text))[:_TEXT_MAX]
-
-        frames = tuple(_frame(line, call.pid, shown) for line in most_telling(lines))
+        frames, why = frames_of(lines, call.pid, call.secrets), masked_text(why, call.secrets)
         self.stacks.append(
-            CrashStack(node=call.node, time_ns=call.time_ns, frames=frames, why_missing=shown(why))
+            CrashStack(node=call.node, time_ns=call.time_ns, frames=frames, why_missing=why)
         )
 
     def _lines(self, call: ArmedCall) -> list[SourceLine]:
         if len(self.stacks) >= STACKS_MAX:
             raise NoStack(f"only the first {STACKS_MAX} crashes get a stack; shrink the run")
-        if runs_python(call.pid) and (lines := python_stack(call)):
+        threads = python_threads(call.pid, call.supervisor) if runs_python(call.pid) else {}
+        if lines := threads.get(call.pthread):
             return lines
         if tools := missing_tools():
             raise NoStack(f"install {tools}, and replay the run")
         key = (service_of(call.node), call.native)
         if key not in self._known:
-            self._known[key] = _native_stack(call)
+            self._known[key] = native_stack(call.pid, call.native)
         return self._known[key]
+
+
+def masked_text(text: str, secrets: Secrets) -> str:
+    """Return what a stack may store of `text`."""
+    return _shown(secrets.mask(), text)
+
+
+def frames_of(lines: Sequence[SourceLine], pid: int, secrets: Secrets) -> tuple[Frame, ...]:
+    """Return the stack of a thread of the process `pid` as it is stored."""
+    shown = partial(_shown, secrets.mask())
+    return tuple(_frame(line, pid, shown) for line in most_telling(lines))
+
+
+def _shown(mask: Mask, text: str) -> str:
+    return legible(mask.text(text))[:_TEXT_MAX]
 
 
 def most_telling(lines: Sequence[SourceLine]) -> list[SourceLine]:
@@ -83,21 +97,22 @@ def most_telling(lines: Sequence[SourceLine]) -> list[SourceLine]:
     return kept
 
 
-def _native_stack(call: ArmedCall) -> list[SourceLine]:
-    """Code without debug information gets the name of its function, if that has a symbol."""
+def native_stack(pid: int, native: NativeStack) -> list[SourceLine]:
+    """Return its lines. Code without debug information gets the name of its symbol, if any."""
     found: dict[tuple[str, int], list[SourceLine]] = {}
-    for file in {file for file, _ in call.native if not is_runtime(file)}:
-        path = f"/proc/{call.pid}/root{file}"
-        positions = [position for other, position in call.native if other == file]
+    for file in {file for file, _ in native if not is_runtime(file)}:
+        path = f"/proc/{pid}/root{file}"
+        positions = [position for other, position in native if other == file]
         lines = lines_at(path, positions)
         symbols = symbols_at(path, [one for one in positions if not lines.get(one)])
         lines |= {position: [SourceLine(file, 0, name)] for position, name in symbols.items()}
         found |= {(file, position): calls for position, calls in lines.items()}
-    return [line for address in call.native for line in found.get(address, ())]
+    return [line for address in native for line in found.get(address, ())]
 
 
-def _why_no_lines(call: ArmedCall) -> str:
-    program = Path(f"/proc/{call.pid}/comm").read_text(errors="replace").strip()
+def why_no_lines(pid: int) -> str:
+    """Return why the native stack of a process has no lines."""
+    program = Path(f"/proc/{pid}/comm").read_text(errors="replace").strip()
     return (
         f"{program} has no debug information; "
         "lines need Python, or a compiled program that is built with -g and not stripped"

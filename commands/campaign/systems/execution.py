@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import time
+from collections.abc import Sequence
 from contextlib import closing
 from difflib import get_close_matches
 from functools import partial
@@ -51,6 +52,7 @@ from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import acceptance_of
 from commands.campaign.systems.known_client import known_methods
+from commands.campaign.systems.node_stacks import NodeStacks
 from commands.campaign.systems.observation import Beside, Observed, observe
 from commands.campaign.systems.options import name_rule, system_with_options
 from commands.campaign.systems.plan import SystemPlan, all_methods, plan_system
@@ -63,6 +65,7 @@ from commands.campaign.systems.versions import running_versions
 from commands.campaign.systems.watching import seen_in_short_run, watches_judged_runs
 from harness.checkers.run.cut_off import longest_wait
 from harness.errors import UserMistake
+from harness.records.stuck_nodes import SeenNode, with_waits
 from harness.runner.test import triggers_of
 from harness.scenario import Scenario, dump_scenario, workloads_in
 from harness.store import RunFolder
@@ -217,18 +220,23 @@ def _run_and_judge(
     beside: Beside | None,
 ) -> Finished:
     plans: list[SystemPlan] = []
-    world, tape = partial(real_world, run, folder.path, reach, opened), Tape(run.scenario.seed)
+    stacks, tape = NodeStacks(), Tape(run.scenario.seed)
+    world = partial(real_world, run, folder.path, reach, opened, stacks.take)
     with offering_another_world(run.scenario, try_system), LogWatch(folder.path, run.nodes) as logs:
         observed = observe(run, world, folder, tape, planned=plans.append, beside=beside)
     logs.store(observed.began_ns)
     plans = plans or [plan_system(run, tape, all_methods(run.scenario.workload))]
-    return judge_system(run, plans[0], observed)
+    return judge_system(run, plans[0], observed, stacks.seen)
 
 
 def judge_system(
-    run: ResolvedRun, plan: SystemPlan, observed: Observed, fingerprint: str = ""
+    run: ResolvedRun,
+    plan: SystemPlan,
+    observed: Observed,
+    seen: Sequence[SeenNode],
+    fingerprint: str = "",
 ) -> Finished:
-    """Judge what was `observed` of `run`; a simulated one has a `fingerprint`."""
+    """Judge what was `observed` and `seen` of `run`; a simulated one has a `fingerprint`."""
     system = run.system
     if observed.is_cut_off:
         history = observed.journal.operations
@@ -262,6 +270,7 @@ def judge_system(
         state=observed.state,
         raft=None,
         acceptance=acceptance_of(run),
+        annotate=partial(with_waits, seen=seen, trace=observed.trace),
         draws=observed.draws,
         fingerprint=fingerprint,
         duration_ns=observed.duration_ns,

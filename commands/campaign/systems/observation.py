@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -25,11 +25,13 @@ from commands.campaign.systems.plan import SystemPlan, plan_system
 from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import naming_the_port
 from commands.campaign.systems.stack_notes import RESTART_PORTS, UNCHECKED
+from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.cut_off import Wait
 from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
+from harness.history.operation import NEMESIS, Operation
 from harness.runner.interpreter import run as interpret
 from harness.scenario import TRIAL
 from harness.store import RunFolder
@@ -168,10 +170,23 @@ async def _carry_out(
         world.signals.spent = TimeSpent(world.now_ns)
     watching = asyncio.create_task(beside(world)) if beside is not None else None
     await interpret(plan.test, world, journal, tape.stream("generator"))
+    if world.signals.is_overdue or _ends_unserved(journal.operations):
+        await world.look()
     if watching is not None:
         await watching
     if run.rules.reads_back:
         await world.effects.end(world.trace(), world.start_ns, world.now_ns())
+
+
+def _ends_unserved(history: Sequence[Operation]) -> bool:
+    """Return whether a node did not catch up after the faults, or failed its last operation."""
+    last: dict[str, bool] = {}
+    for one in reversed(history):
+        if one.f == CATCH_UP:
+            return bool(one.value and one.value.get("behind")) or not all(last.values())
+        if one.process != NEMESIS and one.type != "invoke":
+            last.setdefault(one.node, one.type == "ok")
+    return False
 
 
 async def _client_methods(world: SystemWorld) -> frozenset[str]:

@@ -1,4 +1,4 @@
-"""Reads the Python stack of a stopped thread with py-spy, which only reads its memory.
+"""Reads the Python stacks of a process with py-spy, which only reads its memory.
 
 `explore` lets Python print its own stack. That needs code in the program, which would change a
 simulated run.
@@ -18,7 +18,6 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 
 from cluster.worlds.disks.recording.source_lines import SourceLine
-from cluster.worlds.hosts.simulator.armed_calls import ArmedCall
 
 _PYTHON = re.compile(rb"/(lib)?python(\d[\d.]*[a-z]?)?(\.so[\d.]*)?$", re.MULTILINE)
 """A copy in a virtual environment has no version in its name."""
@@ -39,23 +38,26 @@ def find_py_spy() -> str | None:
     return shutil.which("py-spy", path=Path(sys.executable).parent) or shutil.which("py-spy")
 
 
-def python_stack(call: ArmedCall) -> list[SourceLine]:
-    """Return the calls, innermost first; none if the thread runs no Python. Raises NoStack."""
-    dump = [_py_spy(), "dump", "--nonblocking", "--json", "--pid", str(call.pid)]
+def python_threads(pid: int, supervisor: int) -> dict[int, list[SourceLine]]:
+    """Return the calls of each thread by its ``pthread_t``: the newest thread and the innermost
+    call first. `supervisor` is that of a simulation, else 0. Raises NoStack.
+    """
+    dump = [_py_spy(), "dump", "--nonblocking", "--json", "--pid", str(pid)]
     try:
-        with _finding_libpython(call) as prefix:
+        with _finding_libpython(pid, supervisor) as prefix:
             done = subprocess.run(
                 [*prefix, *dump], capture_output=True, check=True, timeout=_TIMEOUT_S
             )
     except subprocess.CalledProcessError as failure:
         reason = failure.stderr.decode(errors="replace").partition("\n")[0]
         raise NoStack(f"py-spy cannot read this Python ({reason}); try replay --debug") from None
-    return [
-        SourceLine(frame["filename"], frame["line"], frame["name"])
+    return {
+        thread["thread_id"]: [
+            SourceLine(frame["filename"], frame["line"], frame["name"])
+            for frame in thread["frames"]
+        ]
         for thread in json.loads(done.stdout)
-        if thread["thread_id"] == call.pthread
-        for frame in thread["frames"]
-    ]
+    }
 
 
 def _py_spy() -> str:
@@ -65,21 +67,21 @@ def _py_spy() -> str:
 
 
 @contextmanager
-def _finding_libpython(call: ArmedCall) -> Iterator[list[str]]:
+def _finding_libpython(pid: int, supervisor: int) -> Iterator[list[str]]:
     """Yield the words to put before py-spy, so that it finds the libpython of a container.
 
     py-spy puts the root folder of the process before the paths in its memory map. After a chroot
     they have it already. So py-spy gets a map without it, in a mount namespace of its own.
     """
-    maps = Path(f"/proc/{call.pid}/maps")
+    maps = Path(f"/proc/{pid}/maps")
     root = os.fsencode(maps.with_name("root").readlink())
     inside, count = re.subn(rb" %b(?=/.*/libpython)" % re.escape(root), b" ", maps.read_bytes())
     if not count:
         yield []
         return
-    as_supervisor = ["nsenter", f"--target={call.supervisor}", "--user", "--preserve-credentials"]
+    as_supervisor = ["nsenter", f"--target={supervisor}", "--user", "--preserve-credentials"]
     with NamedTemporaryFile(buffering=0) as file:
         file.write(inside)
         script = f'mount --bind "$0" {maps} && exec "$@"'
         unshared = ["unshare", "--mount", "sh", "-c", script, file.name]
-        yield [*as_supervisor, *unshared] if os.geteuid() else unshared
+        yield [*as_supervisor, *unshared] if supervisor and os.geteuid() else unshared

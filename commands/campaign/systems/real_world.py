@@ -6,9 +6,11 @@ without an entry in /etc/passwd lacks there.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.look import Look
 from cluster.worlds.system.world import SystemWorld
 from commands.campaign.run.places import make_hosts
 from commands.campaign.systems.options import name_rule
@@ -17,14 +19,18 @@ from commands.campaign.systems.versions import first_versions
 
 
 def real_world(
-    run: ResolvedRun, path: Path, reach: SshAccess | None = None, opened: str = ""
+    run: ResolvedRun,
+    path: Path,
+    reach: SshAccess | None = None,
+    opened: str = "",
+    at_look: Callable[[Look], None] | None = None,
 ) -> SystemWorld:
     """Return the world of `run` in real time. Its nodes list what they open in `opened`."""
     scenario = run.scenario
     options = {"name_rule": name_rule(scenario), "zeros": scenario.zeros, "seed": scenario.seed}
     if opened:
         options["opened"] = opened
-    return SystemWorld(
+    world = SystemWorld(
         run.system,
         run.nodes,
         hosts=make_hosts(scenario, run.system, path, reach, **options),
@@ -33,3 +39,5 @@ def real_world(
         first_versions=first_versions(run.system, scenario),
         rules=run.rules,
     )
+    world.at_look = at_look
+    return world

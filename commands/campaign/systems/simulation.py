@@ -34,6 +34,7 @@ from cluster.worlds.hosts.simulator.server import Ending
 from cluster.worlds.hosts.simulator.simulator import simulate
 from cluster.worlds.hosts.simulator.supervisor import Simulation
 from cluster.worlds.images.cache import images_for
+from cluster.worlds.look import Look
 from cluster.worlds.system.programs import (
     program_versions,
     report_usage,
@@ -57,6 +58,7 @@ from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems import runner
 from commands.campaign.systems.crash_stacks import StackTaker
 from commands.campaign.systems.execution import judge_system, store_scenario, try_system
+from commands.campaign.systems.node_stacks import NodeStacks
 from commands.campaign.systems.observation import OF_EARLY_CHECKS, Observed
 from commands.campaign.systems.options import name_rule
 from commands.campaign.systems.plan import all_methods, plan_system
@@ -110,7 +112,7 @@ def run_simulator(
     moves: tuple[Move, ...] = (),
     **wanted: Any,
 ) -> Ending:
-    """Simulate `run`; `wanted` are fields of `Simulation`, or `at_crash` of `simulate`.
+    """Simulate `run`; `wanted` are fields of `Simulation`, or viewers of `simulate`.
     Raises UserMistake and RunFailed.
     """
     scenario, file = run.scenario, Path(run.scenario.system)
@@ -152,6 +154,7 @@ def _simulate(
     moves: tuple[Move, ...],
     modules: str,
     at_crash: Callable[[ArmedCall], None] | None = None,
+    at_look: Callable[[Look], None] | None = None,
     **wanted: Any,
 ) -> Ending:
     versions: dict[str, str] = {}
@@ -204,7 +207,8 @@ def _simulate(
         **wanted,
     )
     with world_errors():
-        return simulate(modules, simulation, interrupt, partial(_report, scenario), at_crash)
+        report = partial(_report, scenario)
+        return simulate(modules, simulation, interrupt, report, at_crash, at_look=at_look)
 
 
 def _in_old_project(task: runner.Task, moves: Sequence[Move]) -> runner.Task:
@@ -254,7 +258,7 @@ def simulate_system(
     that. The second run takes the stacks at armed crashes, and so does a run `with_stacks`.
     For `system` see `resolve`.
     """
-    taker, began_ns = StackTaker(), time.time_ns()
+    taker, stacks, began_ns = StackTaker(), NodeStacks(), time.time_ns()
     if folder is not None:
         scenario = store_scenario(scenario, folder)
     path = str(folder.path) if folder else ""
@@ -268,6 +272,7 @@ def simulate_system(
         moves=moves,
         cut_s=cut_time_s(),
         at_crash=taker.take if with_stacks else None,
+        at_look=stacks.take,
     )
     observed = _left_by(ending, folder) if ending.result is None else _observed(ending.result)
     if folder is not None:
@@ -281,7 +286,7 @@ def simulate_system(
         plan = msgspec.structs.replace(plan, test=test)
     digest = blake2b(ending.fingerprint.encode(), digest_size=16)
     digest.update(msgspec.json.encode(observed.journal.operations if ending.result else ()))
-    finished = judge_system(run, plan, observed, digest.hexdigest())
+    finished = judge_system(run, plan, observed, stacks.seen, digest.hexdigest())
     environment = finished.results.environment | _environment(scenario, ending)
     results = finished.results.replace(
         environment=environment, events=ending.calls, folders=folders_seen(moves)

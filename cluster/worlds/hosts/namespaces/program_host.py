@@ -300,9 +300,13 @@ class ProgramHost(ABC):
                 with named_wait(f"the killed program of {self.name} to end"):
                     await self._gone.wait()
 
+    def processes(self) -> list[int]:
+        """See `HostOnThisMachine`."""
+        return [] if (program := self._program) is None else program.members()
+
     def children(self) -> list[ProcessFacts]:
         """See `HostOnThisMachine`."""
-        return victims_among(read_processes(self._processes()))
+        return victims_among(read_processes(self.processes()))
 
     def kill_process(self, pid: int) -> bool:
         """See `HostOnThisMachine`."""
@@ -362,11 +366,11 @@ class ProgramHost(ABC):
 
     async def watch_files(self) -> None:
         """Note the files on the disk and beside it, for `written_files`."""
-        await asyncio.to_thread(self._written.begin, self._processes())
+        await asyncio.to_thread(self._written.begin, self.processes())
 
     async def written_files(self) -> Written:
         """Return where the programs have written since."""
-        return await asyncio.to_thread(self._written.since_begin, self._processes())
+        return await asyncio.to_thread(self._written.since_begin, self.processes())
 
     async def settle(self) -> None:
         """Make everything durable that is on the disk now.
@@ -499,9 +503,6 @@ class ProgramHost(ABC):
                 self._silence.forget_connections()
         self.disk.power_loss(next(self._tears), in_order=True)
         self.boot_id = uuid4()
-
-    def _processes(self) -> list[int]:
-        return [] if self._program is None else self._program.members()
 
     def _is_paused(self) -> bool:
         return self._paused

@@ -41,6 +41,8 @@ class End:
         """Since when its first packet does not get through; 0: it has not failed."""
         self.heard_ns = self.probes = 0
         """When the other end was last heard, and how many probes it has not answered since."""
+        self.sent_ns = self.received_ns = 0
+        """When its guest last sent bytes, and when it last got any or was connected."""
         self.keepalive: list[Any] | None = None
 
     def move_to(self, node: Node) -> None:

@@ -70,7 +70,7 @@ class Network:
         subnet = IPv4Interface(f"{nodes[0].address}/{nodes[0].netmask}").network
         self.broadcasts = (subnet.broadcast_address.packed, b"\xff" * 4)
         """The hosts that stand for all nodes: that of their network, and that of any."""
-        self._ends: dict[int, End] = {}
+        self.ends: dict[int, End] = {}
         self._serial = 0
         self._buffer = memoryview(bytearray(_PACKET_MAX))
         self._holding: dict[str, dict[Link, int]] = {}
@@ -130,7 +130,7 @@ class Network:
                 client.connect(name)
                 near.socket = listener.accept()[0]
         near.socket.setblocking(False)
-        self._ends[near.socket.fileno()] = near
+        self.ends[near.socket.fileno()] = near
         # A Unix socket is connected at once. A full one is not writable, as TCP while it connects.
         while _has_event(client, select.POLLOUT):
             near.filler += client.send(_FILLER, socket.MSG_DONTWAIT)
@@ -138,7 +138,7 @@ class Network:
 
     def collect(self, events: list[tuple[int, int]]) -> None:
         """Turn what guests have sent into packets; `events` are those of `sent`."""
-        ends = [(self._ends[descriptor], what) for descriptor, what in events]
+        ends = [(self.ends[descriptor], what) for descriptor, what in events]
         if len(ends) > 1:  # the kernel's order need not repeat
             ends.sort(key=lambda pair: pair[0].serial)
         for end, what in ends:
@@ -188,14 +188,14 @@ class Network:
 
     def hold(self, node: Node, duration_ns: int) -> None:
         """Hold what a node sends to its peers from now on, on the connections that it has now."""
-        for end in self._ends.values():
+        for end in self.ends.values():
             if end.node is node and self.is_peer(end.other.guest.address[0], node):
                 end.held_until_ns = self._scheduler.clock[NOW] + duration_ns
 
     def hold_message(self, names: Sequence[str]) -> list[str]:
         """See `cluster.worlds.world.Moments`. Return the sender of each message that is let go."""
         self._holding = {name: {} for name in names}
-        released = [end for end in self._ends.values() if end.held and not names]
+        released = [end for end in self.ends.values() if end.held and not names]
         for end in released:
             end.held = False
         return [end.node.name for end in released]
@@ -206,7 +206,7 @@ class Network:
         """
         self.collect(self.sent.poll(0, 1024))
         self._links.without_power.add(node.name)
-        for end in [*self._ends.values()]:
+        for end in [*self.ends.values()]:
             if end.node is node and end.link[1] not in (CLIENTS, node.name):
                 # A peer whose packets were refused sends no more, so its reset must not get lost.
                 end.lost_power = not (end.aborted and end.other.closing)
@@ -292,6 +292,7 @@ class Network:
         if end.is_muted:
             return
         end.under_way += len(data)
+        end.sent_ns = self._scheduler.clock[NOW]
         if end.node.name in self._holding and self.is_peer(host, end.node):
             sizes = self._holding[end.node.name]
             if len(data) > sizes.get(end.link, UNDER_WAY_MAX) + _DIGITS:
@@ -385,6 +386,7 @@ class Network:
         self._between_nodes += CLIENTS not in end.link
         self._links.with_bytes.add(end.link)
         end.under_way -= count
+        receiver.received_ns = self._scheduler.clock[NOW]
         end.stuck_since_ns = 0
         if count < len(data):
             end.packets.appendleft((0, data[count:]))
@@ -458,7 +460,7 @@ class Network:
                 accepted.options = listener.options.copy()
                 listener.waiting[name] = accepted
                 server.socket = far
-                self._ends[far.fileno()] = server
+                self.ends[far.fileno()] = server
                 self._establish(server)
                 self._send(server, _OPENED)
                 break
@@ -475,7 +477,7 @@ class Network:
     def _establish(self, end: End) -> None:
         end.guest.state = ESTABLISHED
         end.guest.retune = partial(self._tune, end)
-        end.heard_ns = self._scheduler.clock[NOW]
+        end.heard_ns = end.received_ns = self._scheduler.clock[NOW]
         self._watch(end, _EVERYTHING)
         self._tune(end)
 
@@ -549,7 +551,7 @@ class Network:
         if end.socket is not None:
             while end.filler:
                 end.filler -= len(end.socket.recv(end.filler))
-            del self._ends[end.socket.fileno()]
+            del self.ends[end.socket.fileno()]
             end.guest.refusal = errno.ECONNREFUSED
             end.guest.spare = end.socket
             end.socket = None
@@ -576,7 +578,7 @@ class Network:
         end.guest.state = CLOSED
         end.guest.retune = None
         if end.socket is not None:
-            del self._ends[end.socket.fileno()]
+            del self.ends[end.socket.fileno()]
             end.socket.close()
             end.socket = None
             self._probe_at(end, 0)

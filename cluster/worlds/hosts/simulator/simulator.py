@@ -11,9 +11,10 @@ import socket
 import subprocess
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -22,6 +23,7 @@ from cluster.worlds.hosts.simulator.armed_calls import ARMED_CALL, ArmedCall
 from cluster.worlds.hosts.simulator.server import POSITION, Ending
 from cluster.worlds.hosts.simulator.supervisor import Simulation
 from cluster.worlds.hosts.simulator.system_calls import PERSONALITY
+from cluster.worlds.look import Look
 from cluster.worlds.platforms import IN_A_CONTAINER, no_simulator, require_simulator
 
 _INTERRUPT_S, _END_TIMEOUT_S = 0.1, 3.0
@@ -87,15 +89,17 @@ def simulate(
     interrupt: Callable[[], None] | None = None,
     progress: Callable[[int, int], None] | None = None,
     at_crash: Callable[[ArmedCall], None] | None = None,
+    *,
+    at_look: Callable[[Look], None] | None = None,
 ) -> Ending:
     """Make a simulation whose runner is that of `module`. Raises WorldMissing and WorldFailed.
 
     `interrupt` is called now and then, and may raise to end the simulation. So is `progress`, with
     the nanoseconds since the simulation and since its load began (0: it has not). `at_crash` may
-    look at each thread that has reached an armed crash.
+    look at each thread that has reached an armed crash, and `at_look` at nodes that may be stuck.
     """
     require_simulator()
-    simulation = replace(simulation, shows_armed_calls=at_crash is not None)
+    simulation = replace(simulation, shows_armed_calls=bool(at_crash), shows_nodes=bool(at_look))
     # It is put back only after an answer: the late one of another run would be taken for ours.
     server: _Server | None = vars(_own).pop("server", None)
     if server is not None and (server.module, server.owner) != (module, os.getpid()):
@@ -103,7 +107,9 @@ def simulate(
         server = None
     server = server or _Server(module)
     try:
-        ending = _ask(server.socket, simulation, interrupt, progress, at_crash)
+        ending = _ask(
+            server.socket, simulation, interrupt, progress, {ArmedCall: at_crash, Look: at_look}
+        )
         if ending.error is not None:
             raise ending.error  # noqa: TRY301 - the server may not be fit for another
     except BaseException:
@@ -131,17 +137,18 @@ def _ask(
     simulation: Simulation,
     interrupt: Callable[[], None] | None,
     progress: Callable[[int, int], None] | None,
-    at_crash: Callable[[ArmedCall], None] | None,
+    viewers: Mapping[type, Any],
 ) -> Ending:
     try:
         server.sendall(bytes([bool(simulation.calls)]) + pickle.dumps(simulation))
         while True:
             if select.select([server], [], [], _INTERRUPT_S)[0]:
                 kind = server.recv(1, socket.MSG_PEEK)
-                if kind == ARMED_CALL and at_crash is not None:
+                if kind == ARMED_CALL:
                     with server.makefile("rb") as message:
                         message.read(len(ARMED_CALL))
-                        at_crash(pickle.load(message))  # noqa: S301 - from our server
+                        shown = pickle.load(message)  # noqa: S301 - from our server
+                    viewers[type(shown)](shown)
                     server.sendall(ARMED_CALL)
                     continue
                 if kind != b"\0":

@@ -23,7 +23,7 @@ from cluster.worlds.disks.mounted.backing import Losable
 from cluster.worlds.hosts.namespaces.namespaces import addresses, bridge_for
 from cluster.worlds.hosts.namespaces.program_host import Struck
 from cluster.worlds.hosts.simulator import programs
-from cluster.worlds.hosts.simulator.armed_calls import show_to_harness
+from cluster.worlds.hosts.simulator.armed_calls import show_nodes, show_to_harness
 from cluster.worlds.hosts.simulator.assertion_files import AssertionFiles
 from cluster.worlds.hosts.simulator.asynchronous_io import AsynchronousIO
 from cluster.worlds.hosts.simulator.call_log import CallLog
@@ -110,6 +110,7 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     armed_since_ns: int | None = None
     """Stop at the first armed call of `debugged` after this time of the load."""
     shows_armed_calls: bool = False
+    shows_nodes: bool = False
     """See `armed_calls`."""
     moves: tuple[Move, ...] = ()
     """For a replay, see `moved_folders`."""
@@ -507,6 +508,12 @@ class Supervisor:
         """Return the processes of the program `pid` that may be killed alone."""
         own = [one.pid for one in self._nodes[name].processes.values() if one.program.pid == pid]
         return victims_among(read_processes(own))
+
+    def look(self, names: list[str]) -> None:
+        """See `cluster.worlds.look.Looks`. The runner learns nothing, so the run stays the same."""
+        if self._simulation.shows_nodes and self._cut_s == inf:  # a cut leaves no time for it
+            span_ns, outside = (self.began_ns, self.clock[NOW]), self.logs.outside
+            show_nodes(map(self.node, names), self.network, span_ns, self.secrets.known, outside)
 
     def kill_process(self, name: str, pid: int) -> None:
         """Kill one of `children`."""

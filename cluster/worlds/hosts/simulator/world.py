@@ -131,6 +131,9 @@ class SimulatedWorld(SystemWorld):
         self._client_writes = SUPERVISOR.assertions.newest(CLIENTS)
         SUPERVISOR.end()
 
+    async def _show(self, names: list[str]) -> None:
+        SUPERVISOR.look(names)
+
     def _mask(self, secrets: Secrets) -> None:
         """The supervisor masks the files: it stores them even if this runner never ends."""
         if any(secrets) and (mask := SUPERVISOR.secrets.add(secrets)):

@@ -1,0 +1,185 @@
+"""Says which node is stuck on a dead connection, and adds that to the findings that it explains.
+
+Pure. A dead connection alone blames nobody: it may lie idle in a pool.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.trace import Event, Started, Stopped
+from cluster.worlds.look import Connection
+from harness.checkers.checker import Verdict
+from harness.checkers.exits import exit_that_keeps_down
+from harness.checkers.finding import Finding
+from harness.checkers.run.circumstances import UNSYNCED, ZEROS
+from harness.checkers.traits import Traits
+from harness.records.explanation import Frame
+
+WAITS: Final = "waits"
+"""The field of a finding that has a list of `Wait`."""
+WAITS_MAX: Final = 4
+"""For each node."""
+_QUIET_NS: Final = 1_000_000_000
+"""The two ends of a connection are not seen at the same moment, so it may just have been closed."""
+_TICK_NS: Final = 20_000_000
+_USER: Final = "/"
+_LIBRARY: Final = re.compile(r"-packages/([^/]+)")
+_RECOVERY_ADVICE: Final = "if your program may take longer, raise recovery_timeout_s"
+
+
+class SeenThread(msgspec.Struct, frozen=True, kw_only=True):
+    """The connections that a thread waits for, and its stack, innermost first."""
+
+    awaited: tuple[Connection, ...] = ()
+    may_accept: bool = False
+    """Whether it waits for new connections, or is running."""
+    frames: tuple[Frame, ...] = ()
+    why_missing: str = ""
+
+
+class SeenNode(msgspec.Struct, frozen=True, kw_only=True):
+    """The threads of all processes of a node at `time_ns`, and all their connections."""
+
+    node: str
+    time_ns: int
+    threads: tuple[SeenThread, ...]
+    connections: tuple[Connection, ...] = ()
+
+
+class Wait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Where so many `threads` of a node stood at `time_ns`, perhaps waiting on a `dead` connection.
+
+    `power_lost_ns` is when its peer lost power after that fell quiet.
+    """
+
+    node: str
+    time_ns: int
+    frames: tuple[Frame, ...] = ()
+    why_missing: str = ""
+    threads: int = 1
+    dead: Connection | None = None
+    power_lost_ns: int | None = None
+    is_stuck: bool = False
+
+
+def waits_in(found: Mapping[str, Any]) -> list[Wait]:
+    """Return the waits of a finding."""
+    return msgspec.convert(found.get(WAITS, []), list[Wait])
+
+
+def with_waits(
+    verdict: Verdict, traits: Traits, *, seen: Sequence[SeenNode], trace: Sequence[Event]
+) -> Verdict:
+    """Return `verdict`; its findings about overdue work or refused clients get the waits."""
+    if verdict.valid is not False:
+        return verdict
+
+    def told(found: Finding) -> dict[str, Any]:
+        at_ns = found.time_ns or 0
+        is_unserved = traits.promise in ("recovery", "progress") and not found.event
+        if not (found.advice or is_unserved) or exit_that_keeps_down(trace, found.node, at_ns):
+            return found
+        found = found.replace(advice=found.advice or _RECOVERY_ADVICE)
+        waits = [wait for one in _nearest(seen, at_ns, trace) for wait in waits_of(one, trace)]
+        waits.sort(key=lambda wait: (not wait.is_stuck, wait.node != found.node))
+        fields = {**found, WAITS: msgspec.to_builtins(waits)} if waits else found
+        if waits and waits[0].is_stuck:
+            fields = {name: fields[name] for name in fields if name not in (UNSYNCED, ZEROS)}
+            fields |= {"is_stuck": True, **_signed(found, waits[0].frames)}
+        return fields
+
+    return replace(verdict, evidence=[told(Finding.of(found)) for found in verdict.evidence])
+
+
+def _nearest(seen: Sequence[SeenNode], at_ns: int, trace: Sequence[Event]) -> Iterator[SeenNode]:
+    """Yield the nodes of the look nearest to a finding, unless they were restarted in between."""
+    look_ns = min((one.time_ns for one in seen), key=lambda one: abs(one - at_ns), default=at_ns)
+    since_ns, until_ns = sorted((look_ns, at_ns))
+    starts = (one for one in trace if isinstance(one, Started) and since_ns < one.at_ns < until_ns)
+    restarted = {one.node for one in starts}
+    return (one for one in seen if one.time_ns == look_ns and one.node not in restarted)
+
+
+def waits_of(seen: SeenNode, trace: Sequence[Event]) -> list[Wait]:
+    """Return the most telling waits of a node. Threads that wait alike are one of them."""
+    alike: dict[object, Wait] = {}
+    for thread in seen.threads:
+        dead = [one for one in thread.awaited if _is_dead(one, seen)]
+        blocking = [one for one in dead if _holds_up(one, thread, seen)]
+        # A server has a thread for each client that has vanished, and is none the worse for it.
+        told = next(iter(blocking or [one for one in dead if not one.is_incoming]), None)
+        wait = Wait(
+            node=seen.node,
+            time_ns=seen.time_ns,
+            frames=thread.frames,
+            why_missing=thread.why_missing,
+            threads=0,
+            dead=told,
+            power_lost_ns=_power_loss_ns(told, trace) if told else None,
+            is_stuck=bool(blocking),
+        )
+        key = (thread.frames, thread.why_missing, told and told.peer, wait.is_stuck)
+        wait = alike.get(key, wait)
+        alike[key] = replace(wait, threads=wait.threads + 1)
+
+    def rank(wait: Wait) -> tuple[bool, ...]:
+        is_unanswered = bool(wait.dead and wait.dead.is_unanswered)
+        is_own = any(frame.is_own for frame in wait.frames)
+        return wait.is_stuck, is_unanswered, bool(wait.dead), is_own, bool(telling(wait.frames))
+
+    return sorted(alike.values(), key=rank, reverse=True)[:WAITS_MAX]
+
+
+def _is_dead(connection: Connection, seen: SeenNode) -> bool:
+    return connection.is_dead and connection.quiet_since_ns <= seen.time_ns - _QUIET_NS
+
+
+def _holds_up(dead: Connection, thread: SeenThread, seen: SeenNode) -> bool:
+    """Return whether the wait of `thread` on a dead connection keeps its node from working."""
+    if dead.is_incoming:
+        return not any(one.may_accept for one in seen.threads)
+    # Without an open request it may be a subscription, or an idle one that an event loop watches.
+    has_another = any(one.peer == dead.peer and not one.is_dead for one in seen.connections)
+    return dead.is_unanswered or not (has_another or thread.may_accept)
+
+
+def _power_loss_ns(dead: Connection, trace: Sequence[Event]) -> int | None:
+    ends = (one for one in trace if isinstance(one, Stopped) and one.node == dead.peer)
+    first = next((one for one in ends if one.at_ns >= dead.quiet_since_ns - _TICK_NS), None)
+    return first.at_ns if first and first.cause == "power" else None
+
+
+def telling(frames: Sequence[Frame]) -> list[Frame]:
+    """Return the innermost call of each library, up to that of the user's code. Without such code
+    they end with the outermost library, which the user has chosen. Standard libraries are left out.
+    """
+    owned = [(_owner(one), one) for one in frames if _owner(one)]
+    # The top of a script may only start a library.
+    owners = [name for name, one in owned if one.function != "<module>"]
+    last = _USER if _USER in owners or not owners else owners[-1]
+    firsts: dict[str, Frame] = {}
+    for name, frame in owned:
+        firsts.setdefault(name, frame)
+        if name == last:
+            break
+    return [*firsts.values()]
+
+
+def _owner(frame: Frame) -> str:
+    library = _LIBRARY.search(frame.file)
+    return _USER if frame.is_own else library[1] if library else ""
+
+
+def _signed(found: Finding, frames: Sequence[Frame]) -> dict[str, str]:
+    """Return what a signature gets of a stuck thread. Only Python has a stack in every world."""
+    calls = [one for one in telling(frames) if one.file.endswith(".py")]
+    place = calls[-1].function if calls else "a wait on a dead connection"
+    if found.signed_message or found.message:
+        return {"signed_place": place}
+    return {"signed_message": f"stuck in {place}"}

@@ -1,0 +1,49 @@
+"""The lines of a story that say where the nodes waited; see `harness.records.stuck_nodes`."""
+
+from collections.abc import Sequence
+
+from harness.records.stuck_nodes import Wait, telling
+from reports.element.crashes import FRAMES_MAX, Stack
+from reports.element.steps import DEAD_WAIT, STUCK, WAIT, Step
+from reports.wording import time_phrase
+
+
+def wait_steps(waits: Sequence[Wait]) -> list[Step]:
+    """Return a step for each wait. That of a stuck node has the time at which it fell silent."""
+    return [_step(wait) for wait in waits if wait.dead or _is_worth_a_line(wait, waits)]
+
+
+def _is_worth_a_line(wait: Wait, waits: Sequence[Wait]) -> bool:
+    """Idle threads say nothing, but a node without any stack must say why."""
+    return bool(telling(wait.frames)) or wait is next(one for one in waits if one.node == wait.node)
+
+
+def _step(wait: Wait) -> Step:
+    who = "a thread" if wait.threads == 1 else f"{wait.threads} threads"
+    if (dead := wait.dead) is None:
+        text = f"had {who} here when Reprise stopped waiting"
+        return Step(wait.time_ns, wait.node, WAIT, text, stack=_stack(wait))
+    link = f"from {dead.peer}" if dead.is_incoming else f"to {dead.peer}:{dead.port}"
+    fate = "no longer has it"
+    if wait.power_lost_ns is not None:
+        fate = f"lost power at {time_phrase(wait.power_lost_ns)}"
+    if not wait.is_stuck:
+        text = f"has {who} watching a dead connection {link}, which {fate}; that may be harmless"
+        return Step(wait.time_ns, wait.node, DEAD_WAIT, text, stack=_stack(wait))
+    quiet_ns = max(0, dead.quiet_since_ns)
+    text = (
+        f"is stuck on a connection {link}, which {fate}; nothing has passed on it since "
+        f"{time_phrase(quiet_ns)}, and at {time_phrase(wait.time_ns)} it still has {who} waiting"
+    )
+    return Step(quiet_ns, wait.node, STUCK, text, stack=_stack(wait))
+
+
+def _stack(wait: Wait) -> Stack:
+    first = telling(wait.frames)
+    rest = [one for one in wait.frames if one not in first]
+    rest = [one for one in rest if one.is_own or not first][: max(0, FRAMES_MAX - len(first))]
+    more = len(wait.frames) - len(first) - len(rest)
+    remark = f"and {more:,} more in results.json" if more else ""
+    if wait.why_missing:
+        remark = f"no {'lines' if wait.frames else 'stack'}: {wait.why_missing}"
+    return Stack([one.words for one in first], [one.words for one in rest], remark)
