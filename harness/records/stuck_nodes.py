@@ -85,11 +85,15 @@ def with_waits(
         is_unserved = traits.promise in ("recovery", "progress") and not found.event
         if not (found.advice or is_unserved) or exit_that_keeps_down(trace, found.node, at_ns):
             return found
-        found = found.replace(advice=found.advice or _RECOVERY_ADVICE)
         waits = [wait for one in _nearest(seen, at_ns, trace) for wait in waits_of(one, trace)]
+        waits = [one for one in waits if not one.dead or one.dead.quiet_since_ns <= at_ns]
+        if not waits:
+            return found
         waits.sort(key=lambda wait: (not wait.is_stuck, wait.node != found.node))
-        fields = {**found, WAITS: msgspec.to_builtins(waits)} if waits else found
-        if waits and waits[0].is_stuck:
+        fields = {**found, WAITS: msgspec.to_builtins(waits)}
+        if not found.advice and "_timeout_s" not in found.what:
+            fields["advice"] = _RECOVERY_ADVICE
+        if waits[0].is_stuck:
             fields = {name: fields[name] for name in fields if name not in (UNSYNCED, ZEROS)}
             fields |= {"is_stuck": True, **_signed(found, waits[0].frames)}
         return fields

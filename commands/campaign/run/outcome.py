@@ -79,9 +79,7 @@ def judge_run(
     **about_the_run: Any,
 ) -> Finished:
     """Judge a finished run. `raft` checks the Raft invariants: during a simulated run, after a real
-    one, and is None for other systems.
-
-    `ledgers` are records of disks that outlive their world.
+    one, and is None for other systems. `ledgers` are records of disks that outlive their world.
     """
     report_stage(CHECKERS, "checking the history")
     scenario = plan.scenario

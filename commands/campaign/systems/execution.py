@@ -244,25 +244,6 @@ def judge_system(
         plan = for_safety(plan, wait, overdue=observed.overdue, spent=observed.spent_ms)
     # A search draws these too, and they may be why a run fails.
     load = {name: value for name in ("value_bytes", "slow") if (value := getattr(system, name))}
-    services: dict[str, Any] = (
-        {"services": observed.service_programs} if services_of(system) else {}
-    )
-    if deployment := deployment_in(system):
-        services["node_groups"] = {name: [*nodes] for name, nodes in named_groups(system).items()}
-        services["images"] = {
-            name: container.image_id for name, container in deployment.containers.items()
-        }
-        has_commands = plan.scenario.workload == TEST_COMMANDS
-        asked = [] if has_commands else [*dict.fromkeys(plan.test.client_nodes)]
-        if plan.stores:
-            services["idle_stores"] = sorted(
-                stores_of(system).keys() - {store.name for store in plan.stores}
-            )
-        services["not_honoured"] = [*limits_of(system, asked, observed.state), *deployment.notes]
-        if plan.scenario.world == "docker":
-            services["not_honoured"].append(limit_of_power_losses(deployment.containers))
-    if observed.why_not_silent:
-        services.setdefault("not_honoured", []).append(observed.why_not_silent)
     finished = judge_run(
         plan=plan,
         journal=observed.journal,
@@ -285,21 +266,46 @@ def judge_system(
         zeros=plan.scenario.zeros,
         stepped_aside=list(plan.aside),
         first_start_ns=observed.first_start_ns,
-        **services,
+        **_about_services(system, plan, observed),
     )
     if observed.spent_ms and plan.scenario.kind:
         finished.results["facts"][SPENT] = observed.spent_ms
     checkers = finished.results["checkers"]
     if plan.scenario.workload == "counter" and "counter" in checkers:
         checkers["linearizable"] = {**checkers["counter"], "evidence": [], "same_as": "counter"}
+    deployment = deployment_in(system)
     if deployment and (advice := how_to_separate(system, finished.results, finished.history)):
         finished.results["how_to_separate"] = advice
     used = Used(
         commands=observed.commands,
-        deployment=deployment_in(system),
+        deployment=deployment,
         secrets=secrets_of_system(system),
     )
     return msgspec.structs.replace(finished, used=used, stores=plan.stores)
+
+
+def _about_services(system: System, plan: SystemPlan, observed: Observed) -> dict[str, Any]:
+    """Return the fields of the results that name the services, and what was not checked."""
+    services: dict[str, Any] = (
+        {"services": observed.service_programs} if services_of(system) else {}
+    )
+    if deployment := deployment_in(system):
+        services["node_groups"] = {name: [*nodes] for name, nodes in named_groups(system).items()}
+        services["images"] = {
+            name: container.image_id for name, container in deployment.containers.items()
+        }
+        has_commands = plan.scenario.workload == TEST_COMMANDS
+        asked = [] if has_commands else [*dict.fromkeys(plan.test.client_nodes)]
+        if plan.stores:
+            services["idle_stores"] = sorted(
+                stores_of(system).keys() - {store.name for store in plan.stores}
+            )
+        services["not_honoured"] = [*limits_of(system, asked, observed.state), *deployment.notes]
+        if plan.scenario.world == "docker":
+            services["not_honoured"].append(limit_of_power_losses(deployment.containers))
+    if observed.why_not_silent:
+        services.setdefault("not_honoured", []).append(observed.why_not_silent)
+    return services
 
 
 def store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:
