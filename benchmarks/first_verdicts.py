@@ -2,7 +2,7 @@
 
     python benchmarks/first_verdicts.py [NAME ...] [--seed 861000] [--out FOLDER]
 
-Each program in the folder first_verdicts gets an environment with this checkout's last commit, and
+Each program in the folder first_verdicts gets an environment with a wheel of this checkout, and
 one search of five minutes with the defaults. Its output is printed and kept. Only a reader can say
 whether a verdict is true; the README in that folder has the rule.
 
@@ -12,6 +12,7 @@ programs run as another user, so everybody must be able to read the output folde
 
 import argparse
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -22,16 +23,23 @@ PROGRAMS = ROOT / "benchmarks" / "first_verdicts"
 BUDGET = "5m"
 
 
-def install(program: Path, out: Path) -> list[Path]:
+def build(out: Path) -> Path:
+    """Return a new wheel of this checkout."""
+    shutil.rmtree(out / "wheel", ignore_errors=True)
+    pip = [sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps"]
+    subprocess.run([*pip, f"--wheel-dir={out / 'wheel'}", ROOT], check=True)
+    return next((out / "wheel").iterdir())
+
+
+def install(program: Path, wheel: Path, out: Path) -> list[Path]:
     """Install what `program` needs, and Reprise beside it. Return the folders of their commands."""
     own, conda = out / program.name, out / f"{program.name}-conda"
     pip = [own / "bin" / "pip", "install", "--quiet"]
-    reprise = f"reprise-harness[systems] @ git+file://localhost{ROOT}"
     if not own.exists():
         subprocess.run([sys.executable, "-m", "venv", own], check=True)
     requirements = [f"--requirement={one}" for one in program.glob("requirements.txt")]
-    subprocess.run([*pip, reprise, *requirements], check=True)
-    subprocess.run([*pip, "--force-reinstall", "--no-deps", reprise], check=True)
+    subprocess.run([*pip, "--force-reinstall", "--no-deps", wheel], check=True)
+    subprocess.run([*pip, f"{wheel}[systems]", *requirements], check=True)
     if (listed := program / "conda.txt").exists() and not conda.exists():
         create = ["micromamba", "create", "--yes", "--quiet", "-p", conda, "-c", "conda-forge"]
         subprocess.run([*create, *listed.read_text().split()], check=True)
@@ -49,8 +57,9 @@ def main() -> None:
     if unknown := {*options.names} - {*names}:
         parser.error(f"no such program: {', '.join(sorted(unknown))}")
     out = options.out.resolve()
+    wheel = build(out)
     for name in options.names or names:
-        folders = install(PROGRAMS / name, out)
+        folders = install(PROGRAMS / name, wheel, out)
         search = [folders[0] / "reprise", "search", f"--system={PROGRAMS / name / 'system.py'}"]
         search += [f"--budget={BUDGET}", f"--seed={options.seed}", f"--store={out / 'store'}"]
         path = os.pathsep.join([*map(str, folders), os.environ["PATH"]])

@@ -15,7 +15,7 @@ another folder after a change of the code. With ``--alone`` only this checkout s
 import argparse
 import json
 import os
-import signal
+import shutil
 import subprocess
 import sys
 import time
@@ -33,6 +33,7 @@ BUDGET = "15m"
 FIRST_SEED, SEEDS_APART = 870000, 1001
 SAMPLE_S = 0.25
 PROCRASTINATE = ROOT / "benchmarks" / "real_stacks" / "procrastinate"
+RQ = ROOT / "examples" / "applications" / "rq_on_redis"
 
 _OWN = ("clean stop", "crashes at messages", "kill of one process", "kill", "long pause")
 _OF_DATABASE = [f"db: {one}" for one in ("restart", "power loss", "lost replies", "partition")]
@@ -47,15 +48,13 @@ class Stack(NamedTuple):
 
 
 STACKS = {
-    "rq": Stack(
-        ROOT / "examples" / "applications" / "rq_on_redis" / "system.py",
-        [*_OF_DATABASE, *_OF_MAIN, *(f"worker: {one}" for one in _OWN)],
-    ),
+    "rq": Stack(RQ / "system.py", [*_OF_DATABASE, *_OF_MAIN, *(f"worker: {one}" for one in _OWN)]),
     "procrastinate": Stack(PROCRASTINATE / "with_workarounds.py", [*_OF_DATABASE, *_OF_MAIN]),
 }
 
 _REPORTING = """
 import json, os, sys
+sys.path.insert(0, os.environ["CHECKOUT"])
 from commands.campaign.search.recorder import Recorder
 from commands.cli.__main__ import main
 from harness.checkers.run.episode_facts import ENTRIES_DONE
@@ -95,15 +94,17 @@ def sample(search: psutil.Process, seen: dict[tuple[int, float], tuple[str, floa
 
 
 def measure(
-    checkout: Path, stack: Stack, words: list[str], folder: Path, libraries: Path
+    checkout: Path, stack: Stack, words: list[str], folder: Path, python: Path
 ) -> dict[str, Any]:
     """Search until the list is done. Return the seconds, in all and of each part."""
-    folder.mkdir(parents=True, exist_ok=True)
+    shutil.rmtree(folder, ignore_errors=True)
+    # Inside this checkout, all its files would count as the user's project.
+    system = shutil.copytree(stack.system.parent, folder / "project") / stack.system.name
     seeds, script = folder / "seeds.jsonl", folder / "reporting.py"
     seeds.write_text("")
     script.write_text(_REPORTING)
-    variables = {"SEEDS_FILE": str(seeds), "PYTHONPATH": f"{checkout}:{libraries}"}
-    command = [sys.executable, str(script), "search", f"--system={stack.system}", *words]
+    variables = {"SEEDS_FILE": str(seeds), "CHECKOUT": str(checkout)}
+    command = [str(python), "-P", str(script), "search", f"--system={system}", *words]
     command += [f"--budget={BUDGET}", f"--store={folder / 'store'}", "--quiet"]
     seen: dict[tuple[int, float], tuple[str, float]] = {}
     left, began_s = {*stack.entries}, time.monotonic()
@@ -120,7 +121,7 @@ def measure(
             took_s = time.monotonic() - began_s
         finally:
             if search.poll() is None:
-                search.send_signal(signal.SIGINT)
+                search.terminate()
             search.wait()
     if left:
         sys.exit(f"the search in {folder} has ended without {', '.join(sorted(left))}")
@@ -131,14 +132,16 @@ def measure(
 
 
 def prepare(out: Path) -> tuple[Path, Path]:
-    """Return the checkout of `BASE`, and the folder with the libraries of procrastinate."""
-    base, libraries = out / BASE, out / "libraries"
+    """Return the checkout of `BASE`, and a Python with the packages of both stacks."""
+    base, python = out / BASE, out / "environment" / "bin" / "python"
     if not base.exists():
         clone_commit(BASE, base)
-    if not libraries.exists():
-        install = [sys.executable, "-m", "pip", "install", "--quiet", "--target", libraries]
-        subprocess.run([*install, "-r", PROCRASTINATE / "requirements.txt"], check=True)
-    return base, libraries
+    if not python.exists():
+        subprocess.run([sys.executable, "-m", "venv", python.parents[1]], check=True)
+    needed = (ROOT / "requirements-dev.lock", PROCRASTINATE / "requirements.txt")
+    install = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
+    subprocess.run([*install, *(f"--requirement={one}" for one in needed)], check=True)
+    return base, python
 
 
 def print_medians(row: str, results: dict[str, list[dict[str, Any]]]) -> None:
@@ -160,7 +163,7 @@ def main() -> None:
     options = parser.parse_args()
     out, only = options.out.resolve(), {*options.only.split(",")}
     out.mkdir(parents=True, exist_ok=True)
-    base, libraries = prepare(out)
+    base, python = prepare(out)
     checkouts = {"now": ROOT} if options.alone else {BASE: base, "now": ROOT}
     print(" " * 24, *(f"{name:>8}" for name in checkouts))
     for name in [one for one in STACKS if one in only] or STACKS:
@@ -171,7 +174,7 @@ def main() -> None:
                 for commit, checkout in checkouts.items():
                     folder = out / f"{name}-{world}-{turn}-{commit}"
                     if not (stored := folder / "result.json").exists():
-                        result = measure(checkout, STACKS[name], words, folder, libraries)
+                        result = measure(checkout, STACKS[name], words, folder, python)
                         stored.write_text(json.dumps(result))
                     results[commit].append(json.loads(stored.read_text()))
             print_medians(f"{name} in {world}", results)
