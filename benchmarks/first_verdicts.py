@@ -60,12 +60,14 @@ def main() -> None:
     wheel = build(out)
     for name in options.names or names:
         folders = install(PROGRAMS / name, wheel, out)
-        search = [folders[0] / "reprise", "search", f"--system={PROGRAMS / name / 'system.py'}"]
-        search += [f"--budget={BUDGET}", f"--seed={options.seed}", f"--store={out / 'store'}"]
+        project = shutil.copytree(PROGRAMS / name, out / "projects" / name, dirs_exist_ok=True)
+        search = [folders[0] / "reprise", "search", "--system=./system.py"]
+        search += [f"--budget={BUDGET}", f"--seed={options.seed}"]
         path = os.pathsep.join([*map(str, folders), os.environ["PATH"]])
         with (output := out / f"{name}-{options.seed}.txt").open("w") as file:
+            variables = os.environ | {"PATH": path}
             done = subprocess.run(
-                search, env=os.environ | {"PATH": path}, stdout=file, stderr=file, check=False
+                search, cwd=project, env=variables, stdout=file, stderr=file, check=False
             )
         print(f"{output.read_text()}{name}: exit code {done.returncode}\n", flush=True)
 
