@@ -15,6 +15,8 @@ class RunSettings(msgspec.Struct, frozen=True, kw_only=True):
     """How long acknowledged work may stand still before the run is stuck."""
     recovery_ns: int = 0
     """How long clients may be refused after an episode has undone its faults; 0: for any time."""
+    workers: tuple[str, ...] = ()
+    """The nodes without a port. Their clients talk to other nodes, so they refuse nobody."""
     has_jobs: bool = False
     """Whether the workload ``jobs`` runs, whose effects must go on within `recovery_ns` too."""
     replicas: tuple[tuple[str, ...], ...] = ()

@@ -497,7 +497,8 @@ class _Runner:
         if self._refusals is not None:
             if of_all_workloads and not self._signals.has_failed:
                 await wait_until(self._world, self._refusals.all_operations_work, self._gap_ns())
-            await self._outlast(self._refusals, serving, calm_ns)
+            servers = [node for node in serving if node not in self._settings.workers]
+            await self._outlast(self._refusals, servers, calm_ns)
         if self._settings.replicas and self._settings.compares_at_calm:
             await self._compare_replicas()
         self._installs.all_have_caught_up()

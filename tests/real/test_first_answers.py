@@ -75,3 +75,17 @@ def test_faults_wait_for_an_operation_that_works_late(tmp_path):
 
     assert result.valid is True
     assert result.facts["kills"] > 0
+
+
+def test_the_reader_of_a_single_node_waits_for_slow_reads(tmp_path):
+    """They take half of `timeout_s`, and only that reader makes any under load."""
+    system = tmp_path / "shop.py"
+    as_set = SYSTEM.replace("submit(", "add(").replace("effects(", "elements(")
+    system.write_text(as_set.format(submit="pass", effects="await asyncio.sleep(0.25, [*jobs])"))
+    load = {"time_limit_s": 2, "concurrency": 2, "rate": 20.0, "seed": 1}
+
+    result = reprise.run(
+        "set", system=str(system), store=tmp_path, world="sim", nemesis=["episodes"], **load
+    )
+
+    assert result.valid is True

@@ -14,7 +14,7 @@ import msgspec
 from cluster.node_names import service_of
 from cluster.systems.compose.antithesis import templates_of
 from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import client_nodes, kind_of, methods_at, stores_of
+from cluster.systems.services import client_nodes, is_worker, kind_of, methods_at, stores_of
 from cluster.systems.system import System
 from cluster.worlds.linux.machine_speed import processor_slowness
 from cluster.worlds.run_settings import RunSettings
@@ -169,14 +169,9 @@ def plan_system(
             asked, [*run.workloads], scenario, clients, make_load=make_load, burst=burst
         )
     workload = msgspec.structs.replace(load.workload, burst=burst)
-    settings = _settings(scenario, load, clients, limits)
-
-    def end_load(is_lost: bool) -> None:  # noqa: FBT001 - see `ReadyNemesis`
-        # A search has other seeds to spend its time on.
-        is_hopeless = is_lost or (settings.is_drawn and _would_only_wait(signals))
-        timeouts.end_load(hopeless=is_hopeless and bool(scenario.kind))
-
+    settings = _settings(run, load, clients, limits)
     answers = _answer_watch(run, load)
+    end_load = partial(_end_load, scenario, timeouts, signals if settings.is_drawn else None)
     faults = system_faults(run, ReadyNemesis(end_load, answers))
     package = faults.package
     if scenario.kind == TRIAL:
@@ -216,8 +211,10 @@ def plan_system(
 
 
 def _settings(
-    scenario: Scenario, load: _Load, clients: Clients, limits: RecoveryLimits
+    run: ResolvedRun, load: _Load, clients: Clients, limits: RecoveryLimits
 ) -> RunSettings:
+    scenario = run.scenario
+    has_workers = is_worker(type(run.system)) and run.rules.has_one_exit_rule
     has_drawn_faults = bool(scenario.kind) and not scenario.faults
     standstill_ns = max(limits.serve_ns, clients.settle_ns)
     if has_drawn_faults:
@@ -229,6 +226,7 @@ def _settings(
         is_drawn=has_drawn_faults and clients.rules.cuts_waits_short,
         standstill_ns=standstill_ns,
         recovery_ns=recovery_ns if must_serve else 0,
+        workers=run.own_nodes if has_workers and not containers_of(run.system) else (),
         has_jobs=must_serve and "jobs" in load.stated and not awaits_work(scenario),
         replicas=load.replicas if clients.rules.compares_at_calm else (),
         agree_ns=clients.agree_ns,
@@ -260,9 +258,17 @@ def _answer_watch(run: ResolvedRun, load: _Load) -> AnswerWatch | None:
     )
 
 
-def _would_only_wait(signals: RunSignals | None) -> bool:
-    """Return whether a seed has failed already, and has an ending with long waits."""
-    return bool(signals and signals.has_failed and (signals.is_stuck or signals.backlogs))
+def _end_load(
+    scenario: Scenario,
+    timeouts: ClientTimeouts,
+    signals: RunSignals | None,
+    is_lost: bool,  # noqa: FBT001 - see `ReadyNemesis`
+) -> None:
+    """Begin the final operations. A search has other seeds to spend its time on, so a seed that has
+    failed already, by its `signals`, leaves out the long waits of its ending.
+    """
+    would_only_wait = signals and signals.has_failed and (signals.is_stuck or signals.backlogs)
+    timeouts.end_load(hopeless=bool(is_lost or would_only_wait) and bool(scenario.kind))
 
 
 def _checkers(run: ResolvedRun, load: _Load, limits: RecoveryLimits) -> tuple[Checker, ...]:
