@@ -165,7 +165,7 @@ def telling(frames: Sequence[Frame]) -> list[Frame]:
     """
     owned = [(_owner(one), one) for one in frames if _owner(one)]
     # The top of a script may only start a library.
-    owners = [name for name, one in owned if one.function != "<module>"]
+    owners = [name for name, one in owned if (name, one.function) != (_USER, "<module>")]
     last = _USER if _USER in owners or not owners else owners[-1]
     firsts: dict[str, Frame] = {}
     for name, frame in owned:

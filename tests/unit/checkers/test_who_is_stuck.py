@@ -79,6 +79,7 @@ def test_a_stack_without_code_of_the_user_ends_at_the_library_that_was_started()
     frames = [Frame(function="f", file=f"/site-packages/{one}/a.py") for one in names]
 
     assert telling([*frames, replace(ASK, function="<module>")]) == frames[:2]
+    assert telling([*frames[:4], replace(frames[4], function="<module>")]) == frames[:2]
     assert telling([frames[0], ASK, *frames]) == [frames[0], ASK]
 
 
