@@ -13,14 +13,14 @@ _LONG_WORD: Final = re.compile(r"[\w*]{5,}")
 
 
 def with_random_names_joined(counts: Mapping[FilePlace, int], least: int) -> Counter[FilePlace]:
-    """Return `counts`, with one kind for the files that have random letters in their names.
+    """Return `counts`, with one kind for the files or folders with random letters in their names.
 
     Such a file shows by its use: it is created only once, and at `least` so many like it differ in
     one word alone.
     """
     created: Counter[str] = Counter()
     for place, count in counts.items():
-        created[place.files] += count if place.operation == "create" else 0
+        created[place.files] += count if place.operation in ("create", "mkdir") else 0
     alike: defaultdict[tuple[str, str], dict[str, str]] = defaultdict(dict)
     for files in (files for files, count in created.items() if count == 1):
         for word in _LONG_WORD.finditer(files):

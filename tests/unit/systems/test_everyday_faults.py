@@ -177,10 +177,11 @@ def test_many_files_do_not_keep_the_other_faults_waiting():
     assert names.index("system: power loss") < len(names) / 3
 
 
-def test_files_with_random_names_are_one_kind():
+@pytest.mark.parametrize("operations", [("create", "write"), ("mkdir", "rmdir")])
+def test_files_with_random_names_are_one_kind(operations):
     """Otherwise the list would never end, and no entry would come to its place."""
     names = ("tmpabcdefgh", "tmpq_x*kkly", "tmpzzyyxxww")
-    places = {f"at {op} of {name} while serving": 1 for name in names for op in ("create", "write")}
+    places = {f"at {op} of {name} while serving": 1 for name in names for op in operations}
     places |= {f"at create of {name}.new while serving": 4 for name in ("index", "state", "views")}
 
     found = listed({"relay": places})
