@@ -68,14 +68,20 @@ def crashes_by_row(output: str) -> dict[int, Crash]:
     return crashes
 
 
-def has_ended_process(line: str, output: str) -> bool | None:
-    """Return whether nothing has caught the error in the telling `line` of `output`; None if it has
-    no backtrace that tells.
-    """
+def last_uncaught(output: str) -> str:
+    """Return the last backtrace that has ended a process, if little follows it; else ``""``."""
+    rows = _rows(output)
+    ends = [one.rows for one in _reports(rows) if one.is_uncaught]
+    last = max(ends, key=lambda one: one.stop, default=range(0))
+    return "\n".join(rows[last.start : last.stop]) if last.stop >= len(rows) - _LAST_ROWS else ""
+
+
+def is_caught(line: str, output: str) -> bool:
+    """Return whether the telling `line` is that of a backtrace which has not ended a process."""
     rows = _rows(output)
     by_row = _reports_by_row(rows)
     own = (by_row[at] for at in reversed(_rows_of(line, rows)) if at in by_row)
-    return next((report.is_uncaught for report in own), None)
+    return next((not report.is_uncaught for report in own), False)
 
 
 def crash_behind(line: str, output: str) -> Crash | None:

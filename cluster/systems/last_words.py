@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.backtraces import crash_behind, has_ended_process
+from cluster.backtraces import crash_behind, is_caught, last_uncaught
 from cluster.telling_line import NODE_EVENT, is_crash, telling_line
 
 _REPORTS: Final = (
@@ -42,16 +42,21 @@ _CONNECTION_ERRORS: Final = (
     r"code\W+unavailable|(?:to|from) the backend|(?:send data to|receive data from) server",
 )
 _CONNECTION_ERROR: Final = re.compile("|".join(_CONNECTION_ERRORS), re.IGNORECASE)
-_SERVER_IS_AWAY: Final = re.compile(
-    r"(?:Operational|Interface|Connect\w*|AMQP\w*) ?(?:Error|Exception)|\bbad conn"
-    r"|starting up|shut(?:ting)? ?down|recovery mode|not (?:yet )?accepting|loading the dataset"
-    r"|unavailable|not available|\bis (?:down|away|gone)\b|(?:not|n't|to) (?:reach|ping)\b"
-    r"|\bno (?:\w+ ){0,2}(?:available|responders|leader|database|broker|server)"
-    r"|(?:status|http|code)\D{0,12}50[234]\b|bad gateway"
-    r"|\bmisconf\b|read.?only|no space left|disk full|input/output error|\bi/?o error",
-    re.IGNORECASE,
+_OUTAGES: Final = (
+    *_CONNECTION_ERRORS,
+    # How clients name a broken connection, and their last try at it.
+    r"\b(?:connect\w*|network|amqp|read|write|remote protocol) (?:error|exception|failure)",
+    r"\bclosed?\b|\bnot open\b|isn't writeable|\bbad conn|from the pool|interface error: \(0,",
+    r"(?:not|n't|to) (?:reach|ping)\b|\bg[ai]v(?:e|ing) up\b|\bmax(?:imum)? retries",
+    r"\bno (?:\w+ ){0,2}(?:available|respon|heartbeat|leader|database|broker|server)",
+    # What a server answers that starts, stops, fails over or has a failing disk.
+    r"starting up|shut(?:ting)? ?down|recovery mode|not (?:yet )?accepting|loading the dataset",
+    r"unavailable|\bis (?:down|away|gone)\b|server stopped|bad gateway",
+    r"(?:status|http|code|error)\D{0,12}50[234]\b",
+    r"not (?:\w+ )?(?:primary|master)|master not found|leader changed|repl state change",
+    r"\bmisconf\b|read.?only|no space left|disk full|input/output error|\bi/?o error",
 )
-"""What a server answers that starts, stops or has a failing disk, and how clients name all that."""
+_OUTAGE: Final = re.compile("|".join(_OUTAGES), re.IGNORECASE)
 _CHILD_IS_DEAD: Final = re.compile(
     r"\b(?:worker|child|(?:sub)?process)\b.{0,80}\b(?:died|dead|exit|lost|terminat|killed|crash)"
     r"|\bsigkill\b|signal:? (?:9|killed)|process (?:pool|lookup)|no such process",
@@ -61,6 +66,14 @@ _MISTAKE: Final = re.compile(
     r"\b(?:Attribute|Type|Name|Key|Index|UnboundLocal|Assertion|Reference)Error\b|NullPointer"
 )
 """Such an error may name a connection, but it is about the code that handles one."""
+_BUG: Final = re.compile(
+    rf"{_MISTAKE.pattern}|\b(?:Value|NoMethod|ZeroDivision)Error\b|IllegalArgument"
+    r"|[Aa]ssertion\b.*\bfailed|runtime error: |(?:closed|nil) channel|index out of bounds"
+    r"|on a `None` value|undefined value|PRECONDITION_FAILED|unknown delivery tag"
+)
+"""The same in all languages. Earlier rules knew only `_MISTAKE`."""
+_PLACE: Final = re.compile(r"[\w./-]+\.[a-z]{1,4}(?::| line )\d+")
+"""The name of a source file says nothing about an error."""
 _NODE_CAUSE: Final = re.compile(r"^ +\[cause\]: (.*)", re.MULTILINE)
 """``fetch`` raises a TypeError, whatever has gone wrong."""
 _BETWEEN_WORDS: Final = re.compile(r"(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])|_")
@@ -74,14 +87,13 @@ def reports_corruption(output: str) -> bool:
 def crash_in(output: str) -> list[str]:
     """Return the uncaught error with which the output ends, and then its causes; else nothing."""
     output = _LEAKS.split(output, maxsplit=1)[0]
-    last = output.rstrip().rpartition("\n")[2]
-    # What it has logged about the outage may weigh more than the crash that followed.
-    error = last if has_ended_process(last, output) and not last[:1].isspace() else ""
-    error = error or telling_line(output)
-    is_uncaught = has_ended_process(error, output)
-    if not (is_crash(error) if is_uncaught is None else is_uncaught):
-        return []
-    root = None if _MISTAKE.search(error) else crash_behind(error, output)
+    # What it has logged before or after its crash may weigh more.
+    error = telling_line(last_uncaught(output))
+    if not error:
+        error = telling_line(output)
+        if not is_crash(error) or is_caught(error, output):
+            return []
+    root = None if _BUG.search(error) else crash_behind(error, output)
     below = output.rpartition(error)[2] if error in output else ""
     return [error, *([root.error] if root else []), *_NODE_CAUSE.findall(below)]
 
@@ -90,8 +102,8 @@ def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:
     """Return whether one of `errors` tells of a broken connection, a timeout or a server that is
     away; with `of_child`, or of a dead process.
     """
-    patterns = [_CONNECTION_ERROR, _SERVER_IS_AWAY, *([_CHILD_IS_DEAD] if of_child else [])]
-    told = [_BETWEEN_WORDS.sub(" ", error) for error in errors if not _MISTAKE.search(error)]
+    patterns = [_OUTAGE, _CHILD_IS_DEAD] if of_child else [_OUTAGE]
+    told = [_BETWEEN_WORDS.sub(" ", _PLACE.sub("", one)) for one in errors if not _BUG.search(one)]
     return any(pattern.search(words) for pattern in patterns for words in told)
 
 

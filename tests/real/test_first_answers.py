@@ -38,12 +38,12 @@ class Shop(System):
 """
 
 
-def run(folder, submit, effects="[*jobs]"):
+def run(folder, submit, effects="[*jobs]", nemesis="episodes", time_limit_s=4):
     system = folder / "shop.py"
     system.write_text(SYSTEM.format(submit=submit, effects=effects))
-    load = {"time_limit_s": 4, "concurrency": 2, "rate": 20.0, "seed": 1}
+    load = {"time_limit_s": time_limit_s, "concurrency": 2, "rate": 20.0, "seed": 1}
     return reprise.run(
-        "jobs", system=str(system), store=folder, world="sim", nemesis=["episodes"], **load
+        "jobs", system=str(system), store=folder, world="sim", nemesis=[nemesis], **load
     )
 
 
@@ -62,6 +62,13 @@ def test_an_operation_without_an_answer_leaves_the_run_unknown(submit, words, tm
     assert "before any fault, `submit` got no answer" in result.findings[0]["what"]
     assert words in result.findings[0]["what"]
     assert result.facts["kills"] == 0
+
+
+def test_an_operation_that_hangs_in_a_short_run_keeps_a_search_from_passing(tmp_path):
+    """The load ends before the recovery timeout, but a longer one would not help."""
+    result = run(tmp_path, "await asyncio.sleep(1000)", nemesis="kill", time_limit_s=2)
+
+    assert (result.valid, result.findings[0]["blocks_pass"]) == ("unknown", True)
 
 
 def test_wrong_data_is_a_finding_although_an_operation_has_never_worked(tmp_path):

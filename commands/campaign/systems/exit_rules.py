@@ -23,6 +23,8 @@ from harness.checkers.run.rejoin import broken_at
 
 _CRASHES: Final = ("SIGILL", "SIGBUS", "SIGFPE", "SIGSEGV")
 """Not SIGABRT: that is how an uncaught exception ends a program in C++."""
+_TRAPS: Final = (-5, 133, -31, 159)
+"""The exit codes of SIGTRAP and SIGSYS, directly and through a shell."""
 
 
 def gives_up(ending: Stopped, output: str, *, was_struck: bool) -> bool:
@@ -34,6 +36,8 @@ def gives_up(ending: Stopped, output: str, *, was_struck: bool) -> bool:
     signal = signal_of(ending)
     if signal == "SIGKILL":
         return was_struck
+    if ending.exit_code in _TRAPS:
+        return False
     if ending.exit_code and (crash := crash_in(output)):
         return is_about_outage(crash, of_child=was_struck)
     return not signal

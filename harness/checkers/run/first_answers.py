@@ -10,6 +10,7 @@ from typing import Final
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import obstructed, untested
+from harness.checkers.run.kinds import is_answer
 from harness.checkers.run.recovery import AWAIT_SERVICE, TIMEOUT
 from harness.checkers.traits import Traits
 from harness.history.operation import Operation
@@ -48,13 +49,17 @@ class FirstAnswers:
             f"{(ended.time_ns - began.time_ns) / _SECOND_NS:.0f} s{too}, so no fault was made: "
             f"{self._why([*_calls(run.history, f)], ended.time_ns)}"
         )
-        if ended.value.get(IS_EARLY):
+        answered = {one.f for one in run.history if is_answer(one)}
+        if ended.value.get(IS_EARLY) and answered >= {f, *others}:
             return untested(self.name, {}, f"{what}; or give a longer --time-limit")
         return obstructed(self.name, {}, what)
 
     def _why(self, calls: Sequence[tuple[float, Operation]], until_ns: int) -> str:
         failed = [call for call in calls if call[1].time_ns <= until_ns and call[1].error]
         failed = failed or [call for call in calls if call[1].error]
+        if not failed:
+            took_s = max((took_s for took_s, _ in calls), default=0)
+            return f"its answers took up to {took_s:.1f} s; raise recovery_timeout_s"
         # The reader of a node in a cluster gives up sooner than other clients.
         slow = [s for s, one in failed if s >= self._timeout_s or one.error.startswith(TIMEOUT)]
         if 2 * len(slow) >= len(failed):
@@ -62,7 +67,7 @@ class FirstAnswers:
             took_s = max((took_s for took_s, one in calls if one.type == "ok"), default=0)
             measured = f", and a later one took {took_s:.1f} s" if took_s > self._timeout_s else ""
             return (
-                f"{len(slow):,} calls took longer than {min(slow, default=0):.1f} s{measured}; "
+                f"{len(slow):,} calls took longer than {min(slow):.1f} s{measured}; "
                 f"try -o timeout_s={ceil(3 * max(took_s, self._timeout_s))}, or a lower --rate"
             )
         last = failed[-1][1]

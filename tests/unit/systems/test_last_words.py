@@ -85,6 +85,14 @@ def test_an_ordinary_exit_at_a_broken_connection_is_recognised(output):
         f"{UNCAUGHT}psycopg.errors.DiskFull: could not extend file: No space left on device",
         f"{UNCAUGHT}psycopg_pool.PoolTimeout: couldn't get a connection after 30.00 sec",
         "panic: pq: the database system is starting up",
+        "panic: etcdserver: leader changed",
+        'panic: Exception (504) Reason: "channel/connection is not open"',
+        "MaxRetriesPerRequestError: Reached the max retries per request limit (which is 20).",
+        "Error: The client is closed",
+        "Error: Error { kind: Closed, cause: None }",
+        f"{UNCAUGHT}pymongo.errors.NotPrimaryError: not primary",
+        f"{UNCAUGHT}httpx.ReadError",
+        f"{UNCAUGHT}RuntimeError: giving up after 5 attempts",
         "w.rb:3:in `connect': Error connecting to Redis (Redis::CannotConnectError)",
         "DBD::Pg::st execute failed: no connection to the server at w.pl line 7.",
         CHAIN.format("ConnectionResetError: 104", "Stop: giving up").replace("main", "<module>"),
@@ -100,6 +108,13 @@ def test_a_program_may_give_up_in_its_own_words_or_at_an_error_of_the_outage(out
     [
         "error: connection lost\npanic: order 17 has no price",
         "KeyError: 'timeout'",
+        f"{UNCAUGHT}KeyError: 'job'\n2027-01-01 10:00:00 ERROR connection closed",
+        f"{UNCAUGHT}KeyError: 'job'\nException ignored in: <function>\n{CAUGHT}ConnectionError",
+        f"{UNCAUGHT}sqlite3.OperationalError: no such table: jobs",
+        f"{UNCAUGHT}ValueError: invalid timeout",
+        "panic: send on closed channel",
+        "thread 'main' panicked at src/shutdown.rs:3:9:\nno price",
+        "w: src/conn.c:40: flush: Assertion `n > 0' failed.",
         f"{UNCAUGHT}RuntimeError: worker thread died",
         f"{UNCAUGHT}psycopg.errors.UniqueViolation: duplicate key value",
         f"CRITICAL: connection lost\n{UNCAUGHT}ZeroDivisionError: division by zero",
@@ -132,3 +147,4 @@ def test_an_abort_is_allowed_only_as_an_uncaught_error_of_the_connection():
     assert is_allowed(f"{thrown}Broken pipe", -6)
     assert not is_allowed(f"{thrown}map::at", -6)
     assert not is_allowed("connection lost", -6)
+    assert not is_allowed("connection lost", -5)

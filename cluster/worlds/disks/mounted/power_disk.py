@@ -245,6 +245,7 @@ class PowerDisk:
     def power_on(self) -> None:
         """Restore the power if a crash point has cut it."""
         self._request(PowerOn())
+        time.sleep(FORGETTING_S)
 
     def fault(self, fault: DeviceFault) -> None:
         """Add a device fault."""

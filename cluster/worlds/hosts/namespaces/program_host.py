@@ -27,6 +27,7 @@ import msgspec
 from cluster.command_name import CALLED
 from cluster.effects import Written
 from cluster.long_waits import named_wait
+from cluster.mount_protocol import FORGETTING_S
 from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
 from cluster.worlds.disks.mounted.device import DeviceFault
 from cluster.worlds.disks.mounted.messages import LostWork, Strike
@@ -531,7 +532,7 @@ class ProgramHost(ABC):
                 self._strike_done.notify_all()
 
     def _replace_disk(self, fill: Callable[[str], None]) -> None:
-        """Work behind the mount, which is much faster; the kernel caches nothing of it."""
+        """Work behind the mount, which is much faster."""
         self._settle()
         self.disk.power_loss()  # the daemon forgets the handles and inodes that it knows
         files = self.disk.source / "files"
@@ -541,6 +542,7 @@ class ProgramHost(ABC):
         owner = files.stat()
         for entry in files.rglob("*") if owner.st_uid != os.geteuid() else ():
             os.chown(entry, owner.st_uid, owner.st_gid, follow_symlinks=False)
+        time.sleep(FORGETTING_S)
 
     def _settle(self) -> None:
         folder = os.open(self.data, os.O_RDONLY | os.O_DIRECTORY)
