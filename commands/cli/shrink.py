@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from commands.cli.find_run import StoredPath, cause_option
 from commands.cli.help_page import Command
@@ -41,12 +42,12 @@ def command(
     """Reduce the failing run in the folder RUN to a smaller one that fails for the same cause.
 
     Write scenario.toml, test_shrunk.py and shrink.html to RUN/shrunk. A run in real time is
-    shrunk by repeating it, one run at a time.
+    shrunk by repeating it, several runs at a time.
 
     \b
     The exit code says whether shrinking worked, not whether the run is valid:
       0    the smaller run fails reliably
-      2    it does not (in real time)
+      2    it does not, or the budget was too short to show that (in real time)
       254  there is nothing to shrink, or nothing smaller was found
       255  its replays differ (in simulation)
     """  # noqa: D301 - click needs the backspace itself
@@ -56,6 +57,10 @@ def command(
 
     job = job_for(open_run(run), values, quiet=quiet)
     subject = subject_of_run(job.run)
+    results = job.run.read_results()
+    is_default = click.get_current_context().get_parameter_source("jobs") is ParameterSource.DEFAULT
+    if is_default and results.system and results.world != "sim":
+        jobs = 0  # such runs mostly wait, so the load of the machine decides
     return carry_out(
         job, lambda: subject.repeating.shrink(job, budget_s, jobs), json=json, quiet=quiet
     )

@@ -50,8 +50,6 @@ class SystemRepeating(Repeating):
                 progress=lambda runs, failed: bar.at(runs, f"{failed} failed again"),
             )
         conclusion = _concluded(summary, describe_repeats(summary), confirmed=summary["again"])
-        if summary["interrupted"]:
-            conclusion = msgspec.structs.replace(conclusion, end="interrupted")
         kept = open_run(Path(summary["run"]))
         return msgspec.structs.replace(conclusion, results=kept.read_results())
 
@@ -75,7 +73,9 @@ class SystemRepeating(Repeating):
         failure = _prepared_failure(job)
         with job.progress("shrinking", 0) as bar:
             budget_s = budget_s or SHRINK_BUDGET_S
-            summary = shrink_system(failure, job.known, budget_s=budget_s, progress=bar.at)
+            summary = shrink_system(
+                failure, job.known, budget_s=budget_s, jobs=jobs, progress=bar.at
+            )
         return _concluded(summary, describe_shrunk(summary), job.run, confirmed=summary["proved"])
 
 
@@ -106,9 +106,10 @@ def _concluded(
         for run in (open_run(Path(summary["scenario"]).parent), *changed):
             write_report(run)
 
+    end: Final = "confirmed" if confirmed else "unconfirmed"
     return Conclusion(
         summary=summary,
         text=text,
-        end="confirmed" if confirmed else "unconfirmed",
+        end="interrupted" if summary["interrupted"] else end,
         write_pages=write_pages,
     )

@@ -1,5 +1,6 @@
-"""What a finding says that its failure needs: its workload, keys and clients, and nothing after
-its last operation. Shrinking tries these guesses first, the boldest first. Nothing is run here.
+"""What a finding says that its failure needs: one fault, its workload, keys and clients, and
+nothing after its last operation. Shrinking tries these guesses first, the boldest first. Nothing is
+run here.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from commands.campaign.shrink.blamed_fault import blamed_s, with_blamed_fault
 from commands.campaign.shrink.passes import from_time
 from commands.campaign.shrink.recorded_schedule import (
     RecordedSchedule,
@@ -43,6 +45,8 @@ class Clue(msgspec.Struct, frozen=True):
     end_s: float
     workload: str
     store: str = ""
+    blamed_s: float | None = None
+    """When the fault struck that it points at."""
 
 
 def clue_of(cause: Cause, results: RunResult, history: Sequence[Operation]) -> Clue:
@@ -52,14 +56,9 @@ def clue_of(cause: Cause, results: RunResult, history: Sequence[Operation]) -> C
         named = named_operations(found, history)
         end_ns = max((one.ended.time_ns for one in named), default=found.get("time_ns") or 0)
         end_s = end_ns / SECOND_NS + _MARGIN_S if end_ns > 0 else math.inf
-        clues.append(
-            Clue(
-                [one.invoked for one in named],
-                end_s,
-                found.get(WORKLOAD, ""),
-                found.get("store", ""),
-            )
-        )
+        invoked = [one.invoked for one in named]
+        fault_s = blamed_s(found, invoked, end_s, results)
+        clues.append(Clue(invoked, end_s, found.get(WORKLOAD, ""), found.get("store", ""), fault_s))
     return min(clues, key=lambda clue: clue.end_s)
 
 
@@ -68,6 +67,14 @@ def cut_scenario(scenario: Scenario, clue: Clue) -> Scenario:
     cut = with_faults(scenario, [one for one in scenario.faults if moment_s(one) < clue.end_s])
     cut = replace(cut, time_limit_s=min(cut.time_limit_s, round(clue.end_s + TAIL_S, 3)))
     return with_workloads(cut, [clue.workload]) if clue.workload else cut
+
+
+def blamed_scenarios(
+    scenario: Scenario, history: Sequence[Operation], clue: Clue
+) -> list[Scenario]:
+    """Return versions of `scenario` with only the workload and the fault of the finding."""
+    own = with_workloads(scenario, [clue.workload]) if clue.workload else scenario
+    return [*with_blamed_fault(own, history, clue.blamed_s)]
 
 
 def guesses(schedule: RecordedSchedule, clue: Clue) -> Iterator[RecordedSchedule]:

@@ -44,6 +44,11 @@ def load_of(history: Sequence[Operation], threads: int) -> list[ExactStep]:
     return [step_of(operation, threads, 0, last=False) for operation in load]
 
 
+def load_count(history: Sequence[Operation]) -> int:
+    """Return how many operations came before the healing; the others belong to the ending."""
+    return len(client_invocations(history[: healing_position(history)]))
+
+
 def scenario_of(schedule: RecordedSchedule) -> Scenario:
     """Return the scenario that carries out a schedule."""
     load_s = [step.at_s for step in schedule.steps if not step.last]

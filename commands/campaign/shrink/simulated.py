@@ -1,9 +1,10 @@
 """Shrink a failing run of a simulated system. One run decides about a candidate, because it repeats
 exactly.
 
-Faults and operations are written down with their times, cut to what the finding names
-(`first_guesses`) and reduced (`minimiser`). As long as no such list fails, the load stays random
-(`smaller_scenarios`). An interrupted job continues at the next call.
+The fault that the finding points at is tried alone first. Faults and operations are then written
+down with their times, cut to what the finding names (`first_guesses`) and reduced (`minimiser`). As
+long as no such list fails, the load stays random (`smaller_scenarios`). An interrupted job
+continues at the next call.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from commands.campaign.run.outcome import Finished
 from commands.campaign.shrink.descent import CannotShrink, how_it_ends
 from commands.campaign.shrink.episode_passes import single_crash_points
 from commands.campaign.shrink.first_guesses import (
+    blamed_scenarios,
     clue_of,
     cut_scenario,
     fewer_keys,
@@ -44,7 +46,7 @@ from commands.campaign.shrink.passes import (
     plainer_faults,
     shorter_values,
 )
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule, load_count, scenario_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.shrink.wording import size_words
@@ -67,7 +69,7 @@ RATE_SEEDS = 10
 RATE_SHARE = 0.15
 """Fraction of the budget that is kept for them."""
 AT_ONCE_MAX = 4
-"""Candidates that run side by side. Later ones are larger, and the slowest sets the pace."""
+"""Candidates that run side by side. Later ones are larger, and slow the first ones down."""
 
 Candidate = TypeVar("Candidate", bound=Scenario | RecordedSchedule)
 
@@ -76,13 +78,15 @@ class _Candidates:
     """Runs candidates, each at most once. `best` has the last run that was taken."""
 
     def __init__(
-        self, failure: Failure, jobs: int, end_s: float, progress: Callable[[int, str], None]
+        self, failure: Failure, jobs: int, budget_s: float, progress: Callable[[int, str], None]
     ) -> None:
         self.known: set[str] = set()
         self.best: list[Finished] = []
         history = failure.run.read_history().operations
         self.size = _size(failure.scenario, failure.run.read_results(), history)
-        self._interrupt = partial(give_up_at, end_s)
+        self._end_s = time.time() + budget_s
+        self._least_kept_s = self._kept_s = RATE_SHARE * budget_s
+        """The time that is kept for the runs of the result."""
         self._cause, self._jobs, self._progress = failure.cause, jobs, progress
         self._executor = Threads(jobs)
 
@@ -90,18 +94,24 @@ class _Candidates:
         """Return the first candidate that fails alike. Raises OutOfTime."""
         new = filter(self._is_new, candidates)
         while batch := [*islice(new, min(self._jobs, AT_ONCE_MAX))]:
-            runs = [*self._executor.map(self._run, batch)]
             self._progress(len(self.known), size_words(self.size))
-            for candidate, run in zip(batch, runs, strict=True):
-                if run is not None:
-                    self.best[:] = [run]
-                    self.size = _size(run.scenario, run.results, run.history)
-                    return candidate
+            began_s = time.monotonic()
+            with closing(self._executor.map(self._run, batch)) as runs:
+                for candidate, run in zip(batch, runs, strict=True):
+                    if run is not None:
+                        self.best[:] = [run]
+                        self.size = _size(run.scenario, run.results, run.history)
+                        # The result is run once more, to store it.
+                        self._kept_s = max(self._least_kept_s, time.monotonic() - began_s)
+                        return candidate
         return None
 
     def close(self) -> None:
         """End the runs that are being made."""
         self._executor.close()
+
+    def _interrupt(self) -> None:
+        give_up_at(self._end_s - (self._kept_s if self.best else 0))
 
     def _is_new(self, candidate: Candidate) -> bool:
         before = len(self.known)
@@ -132,7 +142,7 @@ def shrink_simulated(
     CannotShrink.
     """
     began_s = time.monotonic()
-    candidates = _Candidates(failure, jobs, time.time() + (1 - RATE_SHARE) * budget_s, progress)
+    candidates = _Candidates(failure, jobs, budget_s, progress)
     best, before = candidates.best, candidates.size
     with closing(candidates):
         ended = how_it_ends(partial(_reduce, failure, starts, candidates), best)
@@ -164,6 +174,7 @@ def shrink_simulated(
     return {
         **summary_of(shrunk, folder),
         **measured,
+        "load_operations": load_count(runs[0].history),
         "needed_faults": needed,
         "interrupted": ended == "interrupted",
     }
@@ -190,7 +201,7 @@ def _reduce(failure: Failure, starts: list[Scenario], candidates: _Candidates) -
                 outlines.add(_outline(new))
                 yield new
 
-    candidates.first(starts[1:])
+    candidates.first(starts[1:] or blamed_scenarios(failure.scenario, history, first_clue))
     candidates.known.clear()  # the last guess is the earlier result itself
     while (schedule := candidates.first(guessed := [*guesses()])) is None:
         if not candidates.best:

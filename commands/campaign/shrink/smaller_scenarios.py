@@ -40,8 +40,8 @@ def smaller_scenarios(scenario: Scenario) -> Iterator[Scenario]:
         yield from _halves(aimed)
         yield aimed
     yield from _halves(scenario)
-    trimmed = _trimmed(scenario, scenario.faults)
-    for shorter in (_squeezed(trimmed), trimmed):
+    tight = trimmed(scenario, scenario.faults)
+    for shorter in (_squeezed(tight), tight):
         if shorter.time_limit_s < SHORTER * scenario.time_limit_s:
             yield shorter
     yield from (with_faults(scenario, fewer) for fewer in shorter_lists(scenario.faults))
@@ -56,6 +56,18 @@ def smaller_scenarios(scenario: Scenario) -> Iterator[Scenario]:
     for share in (10, 3):
         if scenario.rate / share >= RATE_MIN_HZ:
             yield msgspec.structs.replace(scenario, rate=round(scenario.rate / share, 1))
+
+
+def size_of(scenario: Scenario) -> dict[str, float]:
+    """Return what `smaller_scenarios` reduces, by name."""
+    steps = sum(len(fault.value.get("steps", ())) for fault in scenario.faults)
+    return {
+        "faults": len(scenario.faults),
+        **({"steps": steps} if steps else {}),
+        "seconds": scenario.time_limit_s,
+        "clients": scenario.concurrency,
+        "operations": round(scenario.rate * scenario.time_limit_s),
+    }
 
 
 def with_fewer_nodes(scenario: Scenario, sizes: Iterable[int]) -> Iterator[Scenario]:
@@ -93,7 +105,7 @@ def _halves(scenario: Scenario) -> Iterator[Scenario]:
     """Keep one half of the faults, or one of three, and the load around it."""
     faults = scenario.faults
     few = [[one] for one in faults] if len(faults) == 3 else islice(shorter_lists(faults), 2)
-    return (_trimmed(scenario, kept) for kept in few if kept)
+    return (trimmed(scenario, kept) for kept in few if kept)
 
 
 def with_faults(scenario: Scenario, faults: Sequence[FaultEntry]) -> Scenario:
@@ -102,7 +114,7 @@ def with_faults(scenario: Scenario, faults: Sequence[FaultEntry]) -> Scenario:
     return msgspec.structs.replace(scenario, faults=list(faults), nemesis=nemesis)
 
 
-def _trimmed(scenario: Scenario, faults: Sequence[FaultEntry]) -> Scenario:
+def trimmed(scenario: Scenario, faults: Sequence[FaultEntry]) -> Scenario:
     """Return the scenario with these faults only, and with little load before and after them."""
     if not faults or not are_timed(faults):
         return with_faults(scenario, faults)

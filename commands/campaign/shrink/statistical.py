@@ -1,203 +1,172 @@
 """Shrink a failing run of a system by repeats, within a budget of time.
 
-Other programs are not deterministic, so one failure proves little: a smaller scenario is taken only
-if it fails several times in a row (`fails_reliably`), and the result must fail in nine of ten runs,
-or in every one of at least five if the budget is short. If it does not, the scenario before it is
-tried, and so on. The result is a run in the folder ``shrunk``.
+Other programs are not deterministic, so each smaller scenario runs several times; `trials` decides
+which. The runs mostly wait, so they are made side by side. The result is a run in ``shrunk``.
 """
 
 from __future__ import annotations
 
 import math
 import shlex
+import shutil
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing
-from functools import partial
-from typing import Any
+from pathlib import Path
+from typing import Any, NamedTuple
 
 import msgspec
 
 from cluster.command_name import CALLED
-from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.shrink.descent import descend
-from commands.campaign.shrink.first_guesses import clue_of, cut_scenario
+from cluster.worlds.hosts.ssh.addresses import SshAccess
+from commands.campaign.project.extensions import add_project, project_folders
+from commands.campaign.run.cutting_off import OutOfTime, cutting_off
+from commands.campaign.run.evidence import ERROR_FILE
+from commands.campaign.run.executor import STOP_S, Outcome, executor_for
+from commands.campaign.run.interrupts import deferring_interrupts, interruptible, is_interrupted
+from commands.campaign.run.storing import command_of
+from commands.campaign.shrink.first_guesses import blamed_scenarios, clue_of, cut_scenario
 from commands.campaign.shrink.needed_faults import note_needed_faults
+from commands.campaign.shrink.recorded_schedule import client_invocations, load_count
 from commands.campaign.shrink.regression_test import write_test
-from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
-from commands.campaign.shrink.wording import needed_lines
-from commands.campaign.systems.repeats import Failure, Repeater, Repetition
+from commands.campaign.shrink.smaller_scenarios import size_of
+from commands.campaign.shrink.trials import PROOF_MIN, Tally, Trials, is_proved
+from commands.campaign.shrink.wording import load_lines, needed_lines
+from commands.campaign.systems.repeats import IN_PROGRESS, Failure, Repeater
 from harness.errors import UserMistake
-from harness.history.operation import NEMESIS
+from harness.records.failure_cause import Cause
 from harness.records.shrunk import FailureRate, shrunk_run
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 from reports.fault_counts import fault_count
-
-IN_A_ROW = 3
-"""Failures without a miss that a smaller scenario needs; two more for a miss. A scenario that fails
-in half of its runs passes this once in six times, one that fails in 95 % nine times in ten.
-"""
-
-PROOF, PROOF_MIN = 10, 5
-"""Runs of the result, and how many are enough if the budget is short."""
-
-START_S = 3.0
-"""How much longer than its load a run takes, until one was measured."""
+from reports.wording import counted
 
 _OF_A_RUN = ("faults", "operations")
 
 Progress = Callable[[int, str], None]
 
 
-def is_proved(failed: int, runs: int) -> bool:
-    """Return whether `failed` of `runs` are enough: one of ten may pass, and none of fewer."""
-    return runs >= PROOF_MIN and runs - failed <= runs // PROOF
+class _Ran(NamedTuple):
+    """Whether a run has failed `alike`, None if it was cut off; its faults; where it is stored."""
+
+    alike: bool | None
+    faults: int = 0
+    stored: Path | None = None
 
 
-def fails_reliably(fails: Callable[[], bool]) -> bool:
-    """Return whether runs fail reliably; `fails` makes one and returns whether it failed alike."""
-    failed = missed = 0
-    while failed < IN_A_ROW + 2 * missed:
-        if fails():
-            failed += 1
-        elif missed or not failed:
-            return False
-        else:
-            missed += 1
-    return True
+class _Order(msgspec.Struct, frozen=True, kw_only=True):
+    """One run below the new folder `base`, until `end_s` (`time.time`) at the latest."""
+
+    scenario: Scenario
+    cause: Cause
+    reach: SshAccess | None
+    project: list[str]
+    base: Path
+    end_s: float
+    stores_failure: bool
+
+    def run(self) -> _Ran:
+        """Make the run, in any process. Only that knows all files which the run has used."""
+        add_project(self.project)
+        self.base.mkdir(parents=True)
+        run, scenario, cause = RunFolder(self.base), self.scenario, self.cause
+        failure = Failure(
+            run=run, scenario=scenario, cause=cause, words="", program="", reach=self.reach
+        )
+        with closing(Repeater(failure)) as repeater:
+            with cutting_off(self.end_s, is_first=False, when_stopped=True), interruptible():
+                repetition = repeater.run(scenario)
+            results = repetition.finished.results
+            if results.is_cut_off:
+                return _Ran(None)
+            is_stored = self.stores_failure and repetition.alike
+            stored = repetition.keep(self.base / "stored").path if is_stored else None
+            return _Ran(repetition.alike, fault_count(results), stored)
 
 
 class _Shrinking:
-    """The state of one job. `found` are the scenarios that fail reliably, the smallest last; the
-    first is that of the failed run.
-    """
+    """Makes the runs that `trials` asks for, and has a failed one of each scenario."""
 
     def __init__(
-        self,
-        run: Callable[[Scenario], Repetition],
-        found: list[Scenario],
-        budget_s: float,
-        progress: Progress,
-        clock: Callable[[], float],
+        self, failure: Failure, trials: Trials, progress: Progress, clock: Callable[[], float]
     ) -> None:
-        self._run = run
-        self.found = found
-        self._clock = clock
-        self._began_s = clock()
-        self._budget_s = budget_s
-        self._progress = progress
-        self._more_s: list[float] = []
-        """How much longer than its load each run took."""
-        self.tried = self.failed = 0
+        self._failure, self._trials, self._progress = failure, trials, progress
+        self._folder = failure.run.path / IN_PROGRESS
+        self._clock, self._began_s = clock, clock()
+        self._stored: dict[Tally, Path] = {}
+        self._begun = 0
+        self.is_interrupted = False
         self.fewest_faults = math.inf
         """Of any run that has failed alike."""
-        self._refused: list[Scenario] = []
-        self.left_out: list[Scenario] = []
-        """Smaller versions of the newest scenario for which there was no time."""
 
     @property
     def used_s(self) -> float:
-        """Return how long the job has taken."""
+        """How long the job has taken."""
         return self._clock() - self._began_s
 
-    def run_s(self, scenario: Scenario) -> float:
-        """Return how long a run of `scenario` is expected to take."""
-        more_s = sum(self._more_s) / len(self._more_s) if self._more_s else START_S
-        return scenario.time_limit_s + max(0.0, more_s)
+    @property
+    def tried(self) -> int:
+        """How many runs have a verdict."""
+        return sum(one.runs for one in self._trials.tallies)
 
-    def budget_needed_s(self) -> float:
-        """Return a budget that is enough to try what was left out, and to prove a result."""
-        runs_s = [self.run_s(scenario) for scenario in self.left_out]
-        return self.used_s + sum(runs_s) + (IN_A_ROW + PROOF) * max(runs_s)
-
-    def shrink(self, folder: RunFolder, guess: Scenario) -> tuple[Scenario, int, int] | None:
-        """Return the smallest scenario that `is_proved`, its failures and runs; one of the failed
-        runs is kept in `folder`. If there is none, and no earlier result in `folder`, return the
-        last one that failed at all. `guess` is tried first.
-        """
-        earlier = folder.results.exists()
-        if not earlier and guess != self.found[0]:
-            self._first([guess])
-        result = None
-        runs_min = PROOF_MIN  # there is time for one proof
-        while True:
-            scenario = descend(self.found[-1], smaller_scenarios, self._first)
-            runs = min(PROOF, int((self._budget_s - self.used_s) / self.run_s(scenario)))
-            runs = max(runs, runs_min)
-            if not self._is_result(scenario) or runs < PROOF_MIN:
-                return result
-            failed, runs = self._prove(scenario, runs, folder, certain=earlier)
-            proved = is_proved(failed, runs)
-            if proved or (failed and not earlier):
-                result = scenario, failed, runs
-            if proved:
-                return result
-            self._refused.append(self.found.pop())
-            runs_min = 0
-
-    def _first(self, candidates: Iterable[Scenario]) -> Scenario | None:
-        """Take the first candidate that fails reliably, of those for which there is time."""
-        self.left_out = []
-        for candidate in candidates:
-            if candidate in self._refused:
-                continue
+    def run(self, budget_s: float, jobs: int) -> None:
+        """Make runs, `jobs` at a time, until none is of use, time is up or the user interrupts."""
+        shutil.rmtree(self._folder, ignore_errors=True)
+        trials, end_s = self._trials, time.time() + budget_s
+        with closing(executor_for(jobs, preload=[__name__])) as executor:
             try:
-                self._reserve(IN_A_ROW, candidate)
-                if fails_reliably(partial(self._fails, candidate)):
-                    self.found.append(candidate)
-                    return candidate
-            except OutOfTime:
-                self.left_out.append(candidate)
-            else:
-                self._refused.append(candidate)
-        return None
+                while not (self.is_interrupted or is_interrupted()) and self.used_s < budget_s:
+                    while executor.has_room() and (tally := trials.begin(budget_s - self.used_s)):
+                        executor.start((tally, self._clock()), self._order(tally, end_s).run)
+                    if not executor.running:
+                        break
+                    self._note(executor.wait())
+                    if not trials.is_waiting():
+                        self._note(executor.stop(STOP_S))
+            finally:
+                last = executor.stop(STOP_S)
+            self._note(last)
+        self.is_interrupted |= is_interrupted()
 
-    def _reserve(self, runs: int, candidate: Scenario) -> None:
-        """Raise OutOfTime unless there is time for `runs` of `candidate`, and for the proof of
-        the result.
-        """
-        result = self.found[-1] if self._is_result(self.found[-1]) else candidate
-        needed_s = runs * self.run_s(candidate) + PROOF_MIN * self.run_s(result)
-        if self.used_s + needed_s > self._budget_s:
-            raise OutOfTime
+    def keep(self, tally: Tally, folder: RunFolder) -> None:
+        """Move a failed run of `tally` to `folder`, in place of an earlier one."""
+        if folder.path.exists():
+            shutil.rmtree(folder.path)
+        self._stored[tally].rename(folder.path)
+        command = command_of(tally.scenario, folder, self._failure.reach, replayable=True)
+        results = folder.read_results().replace(command=command, started=folder.start_time)
+        folder.write_results(results)
 
-    def _fails(self, scenario: Scenario) -> bool:
-        self._reserve(1, scenario)
-        alike = self._timed(scenario).alike
-        self.tried += 1
-        self.failed += alike
-        self._progress(self.tried, words_of(self.found[-1]))
-        return alike
+    def close(self) -> None:
+        """Remove all other runs, but not one whose logs an error names."""
+        named = {path.parent.parent for path in self._folder.glob(f"*/*/{ERROR_FILE}")}
+        for path in {*self._folder.glob("*")} - named if named else [self._folder]:
+            shutil.rmtree(path, ignore_errors=True)
 
-    def _timed(self, scenario: Scenario) -> Repetition:
-        began_s = self._clock()
-        repetition = self._run(scenario)
-        self._more_s.append(self._clock() - began_s - scenario.time_limit_s)
-        if repetition.alike:
-            self.fewest_faults = min(self.fewest_faults, fault_count(repetition.finished.results))
-        return repetition
+    def _order(self, tally: Tally, end_s: float) -> _Order:
+        self._begun += 1
+        return _Order(
+            scenario=tally.scenario,
+            cause=self._failure.cause,
+            reach=self._failure.reach,
+            project=project_folders(),
+            base=self._folder / str(self._begun),
+            end_s=end_s,
+            stores_failure=tally not in self._stored,
+        )
 
-    def _is_result(self, scenario: Scenario) -> bool:
-        """Return whether `scenario` is smaller than that of the failed run."""
-        return _size(scenario) != _size(self.found[0])
-
-    def _prove(
-        self, scenario: Scenario, runs_max: int, folder: RunFolder, *, certain: bool
-    ) -> tuple[int, int]:
-        """Return the failures and runs of `scenario`; it stops when two have passed. Keep a failed
-        run in `folder`: the first, or if `certain`, the one that proves the scenario.
-        """
-        kept = runs_max - runs_max // PROOF if certain else 1
-        runs = failed = 0
-        while runs < runs_max and runs - failed < 2:
-            repetition = self._timed(scenario)
-            runs += 1
-            failed += repetition.alike
-            if repetition.alike and failed == kept:
-                repetition.keep(folder.path)
-            self._progress(self.tried, f"proving: {failed} of {runs} failed")
-        return failed, runs
+    def _note(self, outcomes: list[Outcome]) -> None:
+        for outcome in outcomes:
+            tally, began_s = outcome.task
+            self.is_interrupted |= isinstance(outcome.error, KeyboardInterrupt)
+            is_stopped = isinstance(outcome.error, OutOfTime | KeyboardInterrupt)
+            ran: _Ran = _Ran(None) if is_stopped else outcome.result()
+            self._trials.end(tally, ran.alike, self._clock() - began_s)
+            if ran.alike:
+                self.fewest_faults = min(self.fewest_faults, ran.faults)
+            if ran.stored and self._stored.setdefault(tally, ran.stored) != ran.stored:
+                shutil.rmtree(ran.stored)
+            self._progress(self.tried, _progress_words(self._trials))
 
 
 def shrink_system(
@@ -206,32 +175,43 @@ def shrink_system(
     *,
     budget_s: float,
     progress: Progress,
+    jobs: int = 1,
     clock: Callable[[], float] = time.monotonic,
 ) -> dict[str, Any]:
-    """Shrink `failure` for about `budget_s` seconds, write the result to ``shrunk`` and return the
-    summary.
+    """Shrink `failure` for at most `budget_s` seconds, write the result to ``shrunk`` and return
+    the summary. With 0 `jobs`, the load of the machine decides how many runs are made at a time.
 
-    An earlier result is shrunk further. `progress(tried, words)` is called after every run. Raises
-    UserMistake if there is no result.
+    An earlier result is shrunk further, and only a proved one replaces it. `progress(tried, words)`
+    is called after every run. Raises UserMistake if there is no result.
     """
     folder = shrunk_run(failure.run, failure.cause)
-    found = [failure.scenario]
+    earlier = None
     if folder.results.exists():
-        found.append(failure.copy.in_place(load_scenario(folder.read_scenario(), known), folder))
-    clue = clue_of(failure.cause, failure.run.read_results(), failure.run.read_history().operations)
-    with closing(Repeater(failure)) as repeats:
-        shrinking = _Shrinking(repeats.run, found, budget_s, progress, clock)
-        result = shrinking.shrink(folder, cut_scenario(failure.scenario, clue))
-    if result is None:
-        raise UserMistake(
-            _why_nothing(shrinking, folder if folder.results.exists() else failure.run)
-        )
-    scenario, failed, runs = result
-    proved = is_proved(failed, runs)
-    (rate := FailureRate(failed, runs)).write(folder)
+        earlier = failure.copy.in_place(load_scenario(folder.read_scenario(), known), folder)
+    history = failure.run.read_history().operations
+    clue = clue_of(failure.cause, failure.run.read_results(), history)
+    guesses = blamed_scenarios(failure.scenario, history, clue)
+    trials = Trials(failure.scenario, [*guesses, cut_scenario(failure.scenario, clue)], earlier)
+    with deferring_interrupts(), closing(_Shrinking(failure, trials, progress, clock)) as shrinking:
+        shrinking.run(budget_s, 1 if failure.scenario.world == "ssh" else jobs)  # one set of hosts
+        result = trials.result()
+        if result and (not earlier or is_proved(result.failed, result.runs)):
+            shrinking.keep(result, folder)
+            return _written(failure, folder, result, trials, shrinking)
+    if shrinking.is_interrupted:
+        raise KeyboardInterrupt
+    raise UserMistake(_why_nothing(trials, shrinking, folder if earlier else failure.run))
+
+
+def _written(
+    failure: Failure, folder: RunFolder, result: Tally, trials: Trials, shrinking: _Shrinking
+) -> dict[str, Any]:
+    """Add the rate, the test and the needed faults to the run in `folder`; return the summary."""
+    scenario, proved = result.scenario, is_proved(result.failed, result.runs)
+    (rate := FailureRate(result.failed, result.runs)).write(folder)
     test = write_test(folder, scenario, failure.cause, rate)
     faults = fault_count(folder.read_results())
-    is_complete = proved and not shrinking.left_out
+    is_complete = proved and result is trials.smallest and not trials.undecided()
     # A smaller scenario that has failed only now and then shows that its faults are enough.
     is_shown = is_complete and faults <= shrinking.fewest_faults
     needed = note_needed_faults(folder, scenario, failure.cause, is_complete=is_shown)
@@ -239,15 +219,18 @@ def shrink_system(
         "run": str(failure.run.path),
         "cause": msgspec.to_builtins(failure.cause),
         "what": failure.words,
-        "before": _size(failure.scenario) | _counted(failure.run),
-        "after": _size(scenario) | _counted(folder),
+        "before": size_of(failure.scenario) | _counted(failure.run),
+        "after": size_of(scenario) | _counted(folder),
+        "load_operations": load_count(folder.read_history().operations),
         "faults": faults,
         "complete": is_complete,
+        "interrupted": shrinking.is_interrupted,
+        "all_tried": trials.is_exhausted(),
         "needed_faults": needed,
         "tried": shrinking.tried,
         "wall_s": round(shrinking.used_s, 1),
-        "failed": failed,
-        "runs": runs,
+        "failed": result.failed,
+        "runs": result.runs,
         "proved": proved,
         "scenario": str(folder.scenario),
         "test": str(test),
@@ -255,50 +238,42 @@ def shrink_system(
     }
 
 
-def _why_nothing(shrinking: _Shrinking, run: RunFolder) -> str:
+def _why_nothing(trials: Trials, shrinking: _Shrinking, run: RunFolder) -> str:
     """Return why there is nothing smaller than `run`, and what to do."""
+    failed = sum(one.failed for one in trials.tallies)
     tried = (
-        f"{run.path}: nothing smaller fails reliably: "
-        f"{shrinking.failed} of {shrinking.tried} runs of smaller "
-        f"scenarios failed, in {shrinking.used_s:.0f} s"
+        f"{failed} of {shrinking.tried} runs of smaller scenarios failed, "
+        f"in {shrinking.used_s:.0f} s"
     )
-    if shrinking.left_out and not shrinking.tried:
-        tried = f"{run.path}: nothing was tried"
-    if not shrinking.left_out:
+    if trials.is_exhausted():
         return (
-            f"{tried}; the finding stands, and this run remains its smallest example; "
-            "reprise replay shows how often it fails"
+            f"{run.path}: nothing smaller fails reliably: {tried}; the finding stands, and this "
+            "run remains its smallest example; reprise replay shows how often it fails"
         )
-    minutes = math.ceil(shrinking.budget_needed_s() / 60)
-    run_s = shrinking.run_s(shrinking.found[0])
-    return (
-        f"{tried}; one run takes {run_s:.0f} s, so the rest of the budget is too short for "
-        f"{len(shrinking.left_out)} more scenarios; use --budget {minutes}m"
-    )
-
-
-def _size(scenario: Scenario) -> dict[str, float]:
-    steps = sum(len(fault.value.get("steps", ())) for fault in scenario.faults)
-    return {
-        "faults": len(scenario.faults),
-        **({"steps": steps} if steps else {}),
-        "seconds": scenario.time_limit_s,
-        "clients": scenario.concurrency,
-        "operations": round(scenario.rate * scenario.time_limit_s),
-    }
+    needed_s = shrinking.used_s + trials.needed_s()
+    if shrinking.tried:
+        tried += f"; one run takes {trials.run_s(trials.smallest):.0f} s"
+    else:
+        tried = f"no run came to its end in {shrinking.used_s:.0f} s"
+        needed_s = max(needed_s, PROOF_MIN * shrinking.used_s)
+    if untried := len(trials.undecided()):
+        tried += f"; {counted(untried, 'scenario')} still to try"
+    return f"{run.path}: the budget is too short: {tried}; use --budget {math.ceil(needed_s / 60)}m"
 
 
 def _counted(run: RunFolder) -> dict[str, float]:
     """Return the faults and operations that a run has had, as its report counts them."""
-    history = run.read_history().operations
-    operations = sum(one.type == "invoke" and one.process != NEMESIS for one in history)
+    operations = len(client_invocations(run.read_history().operations))
     return {"faults": fault_count(run.read_results()), "operations": operations}
 
 
-def words_of(scenario: Scenario) -> str:
-    """Return the size of a scenario as text. Only a run tells its faults and operations."""
-    sizes = _size(scenario).items()
-    return ", ".join(f"{name} {value:g}" for name, value in sizes if name not in _OF_A_RUN)
+def _progress_words(trials: Trials) -> str:
+    """Return the size of the result so far. Only a run tells its faults and operations."""
+    if (result := trials.result()) is None:
+        return "nothing smaller has failed yet"
+    sizes = size_of(result.scenario).items()
+    words = ", ".join(f"{name} {value:g}" for name, value in sizes if name not in _OF_A_RUN)
+    return f"{words}: {result.failed} of {result.runs} failed"
 
 
 def describe_shrunk(summary: Mapping[str, Any]) -> str:
@@ -309,14 +284,19 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
     )
     if summary["complete"]:
         end = "nothing more can be left out"
+    elif summary["interrupted"]:
+        end = "interrupted; run the command again to continue"
     elif summary["proved"]:
         end = "budget used up; run the command again to continue"
-    else:
+    elif summary["all_tried"]:
         end = "nothing smaller than the run fails reliably"
+    else:
+        end = "budget used up before a proof; run the command again with a longer --budget"
     return "\n".join(
         [
             summary["what"],
             f"  {sizes}; {end}",
+            *load_lines(summary["after"]["operations"], summary["load_operations"]),
             *needed_lines(summary),
             f"  {summary['failed']} of {summary['runs']} runs failed",
             f"  scenario:  {summary['scenario']}",

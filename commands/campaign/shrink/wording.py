@@ -6,12 +6,21 @@ from collections.abc import Mapping
 from typing import Any
 
 from harness.records.failure_cause import Cause
+from reports.wording import counted
 
 
 def size_words(size: tuple[int, int, int]) -> str:
     """Return the numbers of faults, operations and nodes as text."""
     faults, operations, nodes = size
     return f"operations {operations}, faults {faults}, nodes {nodes}"
+
+
+def load_lines(operations: int, load: int | None) -> list[str]:
+    """Return a line that says how many of the `operations` of a system are its `load`."""
+    if load is None:
+        return []
+    ending = f"{operations - load} check the system at the end"
+    return [f"  the load has {counted(load, 'operation')}; the other {ending}"]
 
 
 def needed_lines(summary: Mapping[str, Any]) -> list[str]:
@@ -34,6 +43,7 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
     lines = [
         Cause(**summary["cause"]).words,
         f"  {sizes}; {end}",
+        *load_lines(summary["operations"], summary.get("load_operations")),
         *needed_lines(summary),
         f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",
         *(

@@ -11,7 +11,8 @@ import pytest
 
 from commands.campaign.run.outcome import Finished
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios, with_fewer_nodes
-from commands.campaign.shrink.statistical import PROOF, fails_reliably, is_proved, shrink_system
+from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
+from commands.campaign.shrink.trials import PROOF, Tally, is_proved
 from commands.campaign.systems import repeats
 from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.repeats import Failure, recorded_failure, repeat_failure
@@ -187,10 +188,14 @@ def test_a_valid_run_has_nothing_to_repeat(failed_run: RunFolder) -> None:
 )
 def test_a_smaller_scenario_must_fail_several_times(outcomes: str, reliable: bool) -> None:
     """Three failures in a row, or five of six; a miss at first is enough to refuse it."""
-    outcome = iter(outcomes)
+    tally = Tally(scenario_with("kill"))
 
-    assert fails_reliably(lambda: next(outcome) == "x") is reliable
-    assert not list(outcome)
+    for outcome in outcomes:
+        assert (tally.is_reliable, tally.is_refused) == (False, False)
+        tally.failed += outcome == "x"
+        tally.missed += outcome == "-"
+
+    assert (tally.is_reliable, tally.is_refused) == (reliable, not reliable)
 
 
 @pytest.mark.parametrize(
@@ -363,15 +368,80 @@ def test_the_original_is_not_proved_if_a_smaller_scenario_fails_too_rarely(
     long_run: RunFolder, system: Any
 ) -> None:
     """The result is then the smaller scenario, with the number of its failures."""
-    outcomes = iter([True] * 6 + [False, True] * 20)
-    runs = system(lambda scenario: len(scenario.faults) == 3 and next(outcomes))
+    outcomes = iter([True] * 3 + [False, True] * 20)
+    original = recorded_failure(long_run, known()).scenario
+    rare = next(one for one in smaller_scenarios(original) if len(one.faults) == 3)
+    runs = system(lambda scenario: scenario == rare and next(outcomes))
 
     summary = shrunk(long_run, 240.0, runs)
 
     assert (summary["faults"], summary["proved"]) == (3, False)
     assert 0 < summary["failed"] < summary["runs"]
-    assert all(len(scenario.faults) < 5 for scenario in runs[-summary["runs"] :])
+    assert original not in runs
     assert summary["wall_s"] <= 240.0
+
+
+def test_the_blamed_fault_is_tried_first_and_kept_without_a_proof(
+    failed_run: RunFolder, system: Any
+) -> None:
+    """Two runs fit into the budget. The output does not claim that the rest was tried."""
+    found = results(fails=True) | {"faults_struck": [{"fault": "power", "at_ns": 5_100_000_000}]}
+    failed_run.write_results(found)
+    runs = system(lambda _scenario: True)
+
+    summary = shrunk(failed_run, 12.0, runs)
+
+    assert [([one.f for one in run.faults], run.rate) for run in runs] == [(["power-loss"], 5)] * 2
+    assert (summary["failed"], summary["runs"], summary["proved"]) == (2, 2, False)
+    assert "budget used up before a proof" in describe_shrunk(summary)
+    assert "the load has 10 operations; the other 0 check" in describe_shrunk(summary)
+
+
+def test_a_short_budget_is_used_and_proves_nothing(long_run: RunFolder, system: Any) -> None:
+    """There is no time for a proof, and yet smaller scenarios are tried."""
+    runs = system(lambda _scenario: False)
+
+    with pytest.raises(UserMistake, match=r"the budget is too short: .* still to try") as short:
+        shrunk(long_run, 45.0, runs)
+
+    assert "nothing smaller" not in str(short.value)
+    assert 0.75 * 45 < sum(one.time_limit_s + 3 for one in runs) <= 45
+
+
+def test_interrupted_shrinking_keeps_its_best_run_and_no_other(
+    failed_run: RunFolder, system: Any
+) -> None:
+    """The run under way does not count, and the one that is kept names its own folder."""
+
+    def fails(_scenario: Scenario) -> bool:
+        if len(runs) == 3:
+            raise KeyboardInterrupt
+        return True
+
+    runs = system(fails)
+
+    summary = shrunk(failed_run)
+
+    assert (summary["interrupted"], summary["failed"], summary["runs"]) == (True, 2, 2)
+    assert not (failed_run.path / "trial").exists()
+    kept = RunFolder(failed_run.path / "shrunk")
+    assert kept.read_results().command.endswith(f"replay {kept.path}")
+
+
+def test_shrinking_keeps_the_logs_of_a_system_that_does_not_start(
+    failed_run: RunFolder, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """They are where the message says."""
+
+    def execute(_scenario: Scenario, folder: RunFolder, _reach: Any) -> Finished:
+        (folder.node("n1") / "node.log").write_text("no such option")
+        raise RunFailed("n1 was not ready")
+
+    monkeypatch.setattr(repeats, "execute_system", execute)
+    with pytest.raises(RunFailed, match="was not ready") as raised:
+        shrunk(failed_run)
+
+    assert Path(str(raised.value).rpartition(": ")[2], "n1/node.log").exists()
 
 
 def test_other_commands_name_the_world_and_the_option(

@@ -1,0 +1,97 @@
+"""The fault that a finding points at, and scenarios that have no other. Nothing is run here."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from commands.campaign.shrink.recorded_schedule import are_timed, moment_s
+from commands.campaign.shrink.smaller_scenarios import RATE_MIN_HZ, trimmed
+from harness.checkers.finding import Finding
+from harness.checkers.run.circumstances import UNSYNCED
+from harness.checkers.run.struck_faults import STRUCK, StruckFault
+from harness.generator import SECOND_NS
+from harness.history.operation import NEMESIS, Operation
+from harness.records.stuck_nodes import waits_in
+from harness.run_result import RunResult
+from harness.scenario import FaultEntry, Scenario
+from nemesis.episodes.fixed_waits import at_recorded_times
+from nemesis.episodes.steps import EPISODE, VERBS
+from workloads.exact import EXACT
+
+_CALMS: Final = ("await-calm", "await-work")
+"""The steps of an episode that undo all its faults."""
+_ROUNDING_S: Final = 0.005
+"""The times of faults and notes are rounded, so they may lie after what they have caused."""
+
+
+def blamed_s(
+    found: Finding, named: Sequence[Operation], end_s: float, results: RunResult
+) -> float | None:
+    """Return when the fault struck that best explains a finding; None if none came before `end_s`.
+
+    That is the power loss which has left a node stuck, else the first fault between the `named`
+    operations, else the last before the finding. If files were lost, only power losses count.
+    """
+    for wait in waits_in(found):
+        if wait.is_stuck and wait.power_lost_ns is not None:
+            return wait.power_lost_ns / SECOND_NS
+    struck = msgspec.convert(results.get(STRUCK) or [], list[StruckFault])
+    struck = [one for one in struck if one.at_ns < end_s * SECOND_NS]
+    losses = [one for one in struck if one.fault == "power" and found.get(UNSYNCED)]
+    times_ns = [one.at_ns for one in losses or struck]
+    since_ns = min((one.time_ns for one in named), default=math.inf)
+    likely_ns = [at_ns for at_ns in times_ns if at_ns >= since_ns] or times_ns[-1:]
+    return likely_ns[0] / SECOND_NS if likely_ns else None
+
+
+def with_blamed_fault(
+    scenario: Scenario, history: Sequence[Operation], at_s: float | None
+) -> Iterator[Scenario]:
+    """Yield `scenario` with only the fault that struck at `at_s` in `history`: first with little
+    load and the least of its episode, then as it was. Listed operations need their times.
+    """
+    if at_s is None or EXACT in scenario.options or not are_timed(scenario.faults):
+        return
+    at_s += _ROUNDING_S
+    recorded = at_recorded_times(scenario.faults, history, math.inf)  # an episode may begin late
+    begun = [place for place, one in enumerate(recorded) if moment_s(one) <= at_s]
+    if not begun:
+        return
+    fault = scenario.faults[max(begun, key=lambda place: (moment_s(recorded[place]), place))]
+    yield replace(
+        trimmed(scenario, [_between_calms(fault, history, at_s)]),
+        concurrency=min(scenario.concurrency, scenario.nodes),
+        rate=min(scenario.rate, RATE_MIN_HZ),
+    )
+    yield trimmed(scenario, [fault])
+
+
+def _between_calms(fault: FaultEntry, history: Sequence[Operation], at_s: float) -> FaultEntry:
+    """Return an episode with only those of its steps around `at_s` that no calm divides.
+
+    The calm after them goes too: the ending of the run waits for the same, without any load.
+    """
+    events = [one for one in history if one.process == NEMESIS and one.f == EPISODE]
+    pairs = zip(events[::2], events[1::2], strict=False)
+    ended = [end for begin, end in pairs if begin.time_ns <= at_s * SECOND_NS]
+    if fault.f != EPISODE or not ended:
+        return fault
+    notes = [note.split(" s: ", 1) for note in ended[-1].value.get("seen", ())]
+    # Each step that names a role is noted when it begins, as in "0.56 s: kill n1".
+    begun = sum(float(time_s) <= at_s and words.split()[0] in VERBS for time_s, words in notes)
+    parts: list[list[str]] = [[]]
+    for step in fault.value["steps"]:
+        verb = step.split()[0]
+        if verb not in _CALMS:
+            parts[-1].append(step)
+            begun -= "ROLE" in VERBS[verb].arguments
+        elif begun > 0:
+            parts.append([])
+        else:
+            break
+    return replace(fault, value={**fault.value, "steps": parts[-1] or fault.value["steps"]})
