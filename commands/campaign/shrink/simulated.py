@@ -94,7 +94,7 @@ class _Candidates:
         """Return the first candidate that fails alike. Raises OutOfTime."""
         new = filter(self._is_new, candidates)
         while batch := [*islice(new, min(self._jobs, AT_ONCE_MAX))]:
-            self._progress(len(self.known), size_words(self.size))
+            self._progress(len(self.known) - len(batch), size_words(self.size))
             began_s = time.monotonic()
             with closing(self._executor.map(self._run, batch)) as runs:
                 for candidate, run in zip(batch, runs, strict=True):
