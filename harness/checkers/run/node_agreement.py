@@ -116,7 +116,7 @@ class NodeAgreement:
         if any(one.found.get(NEVER_AT_REST) for one in made):
             return obstructed(self.name, facts, _NEVER_EQUAL)
         last = next((one for one in reversed(run.history) if one.f == COMPARE), None)
-        if last and last.type != "ok":
+        if last and last.type != "ok" and not run.is_cut_off:
             return untested(self.name, facts, f"the nodes were not compared: {last.error}")
         for one in made:
             for node, error in one.found["silent"].items():

@@ -107,6 +107,14 @@ def test_a_difference_that_stands_still_is_not_excused_by_what_changes(before, n
     assert keep_changing(compared(0, before), compared(1, now)) is is_moving
 
 
+def test_a_run_that_is_cut_off_in_its_last_comparison_does_not_keep_a_search_from_passing():
+    """A run that has ended without that comparison does."""
+    run = run_of([episode(compared(1)), Operation(f="compare")])
+
+    assert NodeAgreement().check(replace(run, is_cut_off=True)).valid is True
+    assert NodeAgreement().check(run).valid == "unknown"
+
+
 def test_a_node_that_stays_silent_at_a_calm_leaves_the_run_unknown():
     """A later restart may make it answer."""
     silent = compared(1, (SAME, SAME), silent={"n3": "catching up"})
