@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import signal
 from contextlib import suppress
 from math import inf
@@ -211,6 +212,7 @@ def test_a_search_without_one_run_in_time_says_so(monkeypatch, tmp_path) -> None
 
     assert (summary.valid, summary.seeds, summary.seeds_unknown) == ("unknown", 1, 1)
     assert "the time was up before the first run had a result" in summary.evidence[0]["what"]
+    assert re.search(r"give it --budget \d+m", summary.evidence[0]["what"])
     assert open_run(Path(summary.run)).read_results().valid == "unknown"
 
 
