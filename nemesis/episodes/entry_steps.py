@@ -7,8 +7,9 @@ has left stuck.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
+from math import ceil
 from typing import Any, Final
 
 from cluster.worlds.disks.file_kinds import ONLY
@@ -25,6 +26,7 @@ from harness.list_entries import (
 )
 from nemesis.episodes import everyday
 from nemesis.episodes.everyday import Entry, Fault
+from nemesis.episodes.message_turns import KINDS_MAX
 from nemesis.episodes.program_schedule import (
     LINK_DELAY_MS,
     MAINTENANCE_MAX,
@@ -38,6 +40,8 @@ from nemesis.targets import shuffled
 
 MESSAGE_CRASHES: Final = 6
 """An entry crashes a service at so many kinds of message. The others get a later turn."""
+LATER_ROUNDS: Final = ceil(KINDS_MAX / MESSAGE_CRASHES) - 1
+"""That turn has so many episodes, since a further one would cost a start and an ending."""
 BURST_S: Final = 1.5
 """A service is made busy with the operations of so many seconds at once."""
 IDLE_MS: Final = 500
@@ -284,8 +288,12 @@ def draw_entry(
     return [with_writes_max(step, entry.target.scope.writes_max) for step in steps]
 
 
-def everyday_episodes(entries: Sequence[Entry], rate_hz: float, *, is_repeat: bool) -> Generatorish:
-    """Return one episode for each of `entries`, under a load of `rate_hz`."""
+def everyday_episodes(
+    entries: Sequence[Entry], rate_hz: float, *, is_repeat: bool, resumed: Collection[str] = ()
+) -> Generatorish:
+    """Return one episode for each of `entries`, under a load of `rate_hz`. Those that are `resumed`
+    have had some kinds of message in an earlier seed, and now get all the others.
+    """
 
     def draw(entry: Entry, context: Context) -> dict[str, Any]:
         order = shuffled(context, entry.target.scope.nodes)
@@ -297,4 +305,5 @@ def everyday_episodes(entries: Sequence[Entry], rate_hz: float, *, is_repeat: bo
         }
         return {"f": EPISODE, "value": value}
 
-    return nemesis([once(partial(draw, entry)) for entry in entries])
+    rounds = [one for one in entries for _ in range(LATER_ROUNDS if one.name in resumed else 1)]
+    return nemesis([once(partial(draw, entry)) for entry in rounds])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import deepcopy
+from math import inf
 from typing import Any, Final
 
 import msgspec
@@ -140,6 +141,8 @@ class Checklist:
         taken = {one for turn in self._turns.values() for one in turn.entries}
         tries, costs = Counter(self._progress.get(_TRIES, {})), self._entries(self._progress)
         left = [one for one in costs if one not in taken and _may_come(one, self._progress)]
+        # All further kinds of message fill a seed, so those of two services run side by side.
+        costs = {**costs, **dict.fromkeys(self._progress.get(MESSAGES_TRIED, ()), inf)}
         return {one: costs[one] for one in sorted(left, key=tries.__getitem__)}
 
     def _all_progress(self) -> Progress:

@@ -95,7 +95,8 @@ def _of_entries(run: Run) -> dict[str, Any]:
         if ENTRY not in value or "counts" not in value:
             continue
         if value.get("messages"):
-            facts[MESSAGES_TRIED][value[ENTRY]] = dict.fromkeys(value["messages"], 1)
+            tried = facts[MESSAGES_TRIED].setdefault(value[ENTRY], {})
+            tried.update(dict.fromkeys(value["messages"], 1))
         for fact in _outcomes(value, {one.fault for one in begun.struck}):
             facts[fact][value[ENTRY]] = 1
     for target, places in facts.get(PLACES, {}).items():

@@ -21,7 +21,7 @@ from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.faults import everyday_list, planned_entries
 from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.checker import Run
-from harness.checkers.run.episode_facts import EpisodeFacts
+from harness.checkers.run.episode_facts import MESSAGES_TRIED, EpisodeFacts
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
 from harness.list_entries import fault_and_place, target_and_fault
@@ -320,6 +320,34 @@ def test_kinds_of_message_are_carried_to_the_next_seed_behind_untried_entries():
 
     assert [*checklist.due(1, DRAW)] == ["b: kill", "a: messages"]
     assert checklist.hand_out(1, ["a: messages"]) == {"a: messages": ("SET",)}
+
+
+def test_the_further_kinds_of_message_of_each_service_get_a_seed_of_their_own():
+    """So they run side by side, and none pays for a third start and ending."""
+    search, resumed = planner(), []
+    for _ in range(20):
+        drawn = (attempt := search.next_attempt()).scenario.drawn
+        resumed += [drawn.entries] if drawn.messages_tried else []
+        for entry in drawn.entries:
+            is_left = entry.endswith(("messages", "replies")) and not drawn.messages_tried
+            search.checklist.hand_out(attempt.number, [entry])
+            left = {"messages": ["SET"], "messages_left": 1} if is_left else {}
+            search.checklist.learn(attempt.number, record_of(facts_of(entry, **left)))
+
+    assert len(resumed) > 1
+    assert {len(entries) for entries in resumed} == {1}
+
+
+def test_the_kinds_of_message_of_all_episodes_of_an_entry_count_as_tried():
+    """Its later turn has several."""
+    history = [
+        Operation(process=NEMESIS, type="info", f="episode", value={"entry": "a: messages", **done})
+        for kind in ("SET", "GET")
+        for done in ({}, {"counts": {}, "nodes": [], "messages": [kind]})
+    ]
+    run = Run(nodes=("n1",), history=history, trace=[], options={}, final_state={})
+
+    assert EpisodeFacts().check(run).facts[MESSAGES_TRIED] == {"a: messages": {"SET": 1, "GET": 1}}
 
 
 def test_an_entry_that_is_never_judged_makes_room_in_the_end():
