@@ -183,7 +183,7 @@ def test_earlier_rules_excuse_a_late_exit_only_at_a_connection_that_the_outage_b
 def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):
     """The worker outlives the outage, and takes eight seconds to sign off."""
     waits = "until redis-cli -h {db-1} ping; do sleep 0.1; done 2>/dev/null"
-    script = f"{WORKS}; {waits}; sleep 8; echo stopped with 17 jobs left; exit 1"
+    script = f"{WORKS} 2>/dev/null; {waits}; sleep 8; echo stopped with 17 jobs left; exit 1"
 
     result = application(tmp_path, script, ["kill db-1", "sleep 300", "restore db-1", "sleep 9500"])
     print_summary(result.data)

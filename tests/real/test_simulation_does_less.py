@@ -108,10 +108,10 @@ def test_a_search_runs_only_a_failure_twice(
     """The stored run is the first of its seed. The output says where the time went."""
     made, simulate = [], simulation.simulate
 
-    def counted(module, wanted, *more):
+    def counted(module, wanted, *more, **named):
         if wanted.loses_only is None:  # the others find the losses that matter
             made.append(wanted.seed)
-        return simulate(module, wanted, *more)
+        return simulate(module, wanted, *more, **named)
 
     monkeypatch.setattr(simulation, "simulate", counted)
     words = ["search", "set", "--system", "redis", "-o", f"appendfsync={appendfsync}", *BRIEF]
