@@ -46,8 +46,9 @@ class _DiskCrash(Arguments, kw_only=True):
 
 
 def arguments_of(crash: DiskCrash) -> dict[str, Any]:
-    """Return the arguments of the fault that makes `crash`; only episodes can tear a write."""
-    return {name: getattr(crash, name) for name in crash.__struct_fields__ if name != "torn"}
+    """Return the arguments of the fault that makes `crash`, without those of episodes."""
+    names = [name for name in crash.__struct_fields__ if name not in ("torn", "counts_opens")]
+    return {name: getattr(crash, name) for name in names}
 
 
 class DiskCrashNemesis(ListedNemesis):

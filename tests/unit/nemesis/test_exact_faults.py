@@ -6,11 +6,13 @@ from itertools import permutations
 import pytest
 
 from cluster.trace import Fault, HitPoint, Started, Stopped
+from cluster.worlds.world import DiskCrash
 from commands.campaign.reference.simulation import simulate
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS
 from harness.scenario import After, At, FaultEntry, Scenario
 from nemesis.catalogue import NEMESES, OPERATIONS, SYSTEM_CLASSES, check_fault
+from nemesis.disk_crash import arguments_of
 from nemesis.reference.exact import crash_order
 from nemesis.reference.exact_run import NEMESIS_CLASSES
 
@@ -242,3 +244,14 @@ def test_systems_undo_exact_faults_in_the_order_of_the_reference_cluster():
     shared = [base for make in NEMESIS_CLASSES for base in SYSTEM_CLASSES if issubclass(make, base)]
 
     assert shared == [*SYSTEM_CLASSES]
+
+
+def test_the_arguments_of_a_crash_at_a_disk_are_those_of_its_fault():
+    """The exploration of a cluster writes its crashes down in this way."""
+    value = arguments_of(DiskCrash("fsync"))
+
+    check_fault(
+        FaultEntry(f="disk-crash", targets=["n1"], value=value, when=At(time_s=1.0)), ("n1",), 1
+    )
+
+    assert value["operation"] == "fsync"
