@@ -88,7 +88,10 @@ def crash_in(output: str) -> list[str]:
     """Return the uncaught error with which the output ends, and then its causes; else nothing."""
     output = _LEAKS.split(output, maxsplit=1)[0]
     # What it has logged before or after its crash may weigh more.
-    error = telling_line(last_uncaught(output))
+    report = last_uncaught(output)
+    error = telling_line(report)
+    if _was_handled(report, error, output):
+        return []
     if not error:
         error = telling_line(output)
         if not is_crash(error) or is_caught(error, output):
@@ -96,6 +99,16 @@ def crash_in(output: str) -> list[str]:
     root = None if _BUG.search(error) else crash_behind(error, output)
     below = output.rpartition(error)[2] if error in output else ""
     return [error, *([root.error] if root else []), *_NODE_CAUSE.findall(below)]
+
+
+def _was_handled(report: str, error: str, output: str) -> bool:
+    """A script that prints an error which it has caught at its top level looks as if it had
+    crashed. That it has gone on shows only if it later tells of the outage in its own words.
+    """
+    if not report.startswith("Traceback") or _BUG.search(error):
+        return False
+    later = output.rpartition(error)[2]
+    return "Traceback" not in later and is_about_outage([telling_line(later)])
 
 
 def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:

@@ -39,7 +39,7 @@ class FirstAnswers:
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
         wait = [one for one in run.history if one.f == AWAIT_SERVICE][:2]
-        if len(wait) < 2 or not wait[1].value.get(UNANSWERED):
+        if len(wait) < 2 or UNANSWERED not in (wait[1].value or ()):
             return Verdict(valid=True)
         began, ended = wait
         f, *others = ended.value[UNANSWERED]
