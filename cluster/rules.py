@@ -89,8 +89,8 @@ class Rules:
     """A simulation also masks the files of variables in the folders above the system's."""
     has_one_exit_rule = _Since(8)
     """A process that has lived through an outage may give up at any time, but never crash."""
-    spares_single_nodes = _Since(8)
-    """The reader of a single node waits for an answer as long as other clients do."""
+    spares_slow_readers = _Since(8)
+    """The reader of a single or slow node waits for an answer as long as other clients do."""
     awaits_first_answers = _Since(8)
     """Drawn faults wait until each operation of the load has got an answer."""
     looks_for_stuck_nodes = _Since(8)

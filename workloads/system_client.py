@@ -42,8 +42,9 @@ may be thousands.
 KEY_BYTES_MAX = 200
 """Longer keys would be too long for many programs."""
 READER_IMPATIENCE = 4
-"""The reader of a node waits this many times less than other clients, so that it asks
-again soon. A single node has no peer to fall behind, and would only pile up abandoned reads.
+"""The reader of a node waits this many times less than other clients, so that it asks again soon,
+once that node has shown that it can answer so quickly. A single node has no peer to fall behind,
+and would only pile up abandoned reads.
 """
 FAILURES_AT_ONCE, BACKOFF_NS = 10, SECOND_NS // 20
 """After so many failures in a row at a node its clients wait, or they would use up the rate."""
@@ -100,6 +101,8 @@ class _Tried:
         self.failures: Counter[str] = Counter()
         self.read_at_first: dict[str, bool] = {}
         """Node -> whether its first answer to a read came before the first fault."""
+        self.quick: set[str] = set()
+        """The nodes that have answered their reader within its short timeout."""
         self.sample: Any = None
         """An element that was acknowledged."""
         self.sampled: dict[str, bool] = {}
@@ -148,8 +151,7 @@ class NodeCaller:
         self._clients = clients
         self._thread = process % (clients.period or clients.threads + clients.readers)
         self._is_reader = self._thread >= clients.threads
-        is_alone = len(clients.nodes) == 1 and clients.rules.spares_single_nodes
-        self._is_impatient = self._is_reader and not is_alone
+        self._is_timed_reader = self._is_reader and clients.rules.spares_slow_readers
         self._was_refused = False
         self.tried = tried
         self.world = world
@@ -263,8 +265,9 @@ class NodeCaller:
             await writes_go.wait()
         began_ns = self._now_ns()
         timeout_ns = self._timeouts.of_call(self.node, began_ns)
-        if self._is_impatient and not self._timeouts.is_final:
-            timeout_ns //= READER_IMPATIENCE
+        short_ns = timeout_ns // READER_IMPATIENCE
+        if self._is_impatient():
+            timeout_ns = short_ns
         if self._clients.key_bytes and method in ("read", "write", "cas", "delete"):
             key, *rest = arguments
             arguments = (key.ljust(min(self._clients.key_bytes, KEY_BYTES_MAX), "x"), *rest)
@@ -275,6 +278,8 @@ class NodeCaller:
             self._note_call(reads=reads, succeeded=reply.status == "ok")
         if reply.status == "ok":
             self.tried.succeeded(self.node)
+            if self._is_timed_reader and took_ns < short_ns:
+                self.tried.quick.add(self.node)
             return reply.value
         if reply.code == BAD_REPLY:
             raise WrongAnswer(reply.message)
@@ -284,6 +289,10 @@ class NodeCaller:
             await self.world.sleep(BACKOFF_NS)
         definite = reply.definite or reads
         raise Unsuccessful("fail" if definite else "info", f"{reply.code}: {reply.message}")
+
+    def _is_impatient(self) -> bool:
+        is_quick = len(self._clients.nodes) > 1 and self.node in self.tried.quick
+        return self._is_reader and not self.is_final and (is_quick or not self._is_timed_reader)
 
     def _note_call(self, *, reads: bool, succeeded: bool) -> None:
         tried = self.tried
@@ -301,8 +310,8 @@ class NodeCaller:
         return connection
 
     def _now_ns(self) -> int:
-        """Return the time, which only the timeouts of final operations depend on."""
-        return self.world.now_ns() if self._timeouts.is_final else 0
+        """Return the time, which only the timeouts of readers and final operations depend on."""
+        return self.world.now_ns() if self.is_final or self._is_timed_reader else 0
 
     def close(self) -> None:
         """Close the connection."""
