@@ -19,7 +19,7 @@ import shutil
 import subprocess
 import sys
 import time
-from collections import Counter
+from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 from statistics import median
@@ -125,9 +125,9 @@ def measure(
             search.wait()
     if left:
         sys.exit(f"the search in {folder} has ended without {', '.join(sorted(left))}")
-    parts = Counter[str]()
+    parts = defaultdict[str, float](float)
     for part, seconds in seen.values():
-        parts[part] += seconds  # type: ignore[assignment]  # it counts seconds
+        parts[part] += seconds
     return {"seconds": took_s, "seeds": len(done), **parts}
 
 

@@ -119,7 +119,7 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
 
     The line is verbatim, but for colours. A message that stands in two lines is joined. Pass the
     output of one start only; for none, the result is ``""``. With `counts_caught`, an error that
-    the program has caught and logged outweighs a plain sentence after it.
+    the program has caught and logged outweighs a sentence after it.
     """
     rows = [plain_text(row[:_LINE_MAX]).rstrip() for row in output.splitlines()[-_LINES_MAX:]]
     rows = _REASONS.sub(": ", "\n".join(filter(None, rows))).splitlines()
@@ -134,7 +134,7 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
         return next((one for one in listed if one.count(" ") > 1 and is_error(one)), best.text)
     # A program that goes on to a sentence of its own has survived the error that it caught.
     last = near[-1]
-    is_sentence = last.weight == _Weight.PLAIN and last.text.count(" ") > 1
+    is_sentence = last.weight <= _Weight.PLAIN and last.text.count(" ") > 1
     if is_sentence and best.weight == _Weight.ERROR and not counts_caught:
         rest = after_caught_error(output)
         if last.text in rest:

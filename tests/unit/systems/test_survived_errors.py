@@ -48,12 +48,29 @@ SURVIVED = {
         (traceback("<module>", CHILD_FAILED), CHILD_FAILED),
         ("ERROR the worker has died\n", "ERROR the worker has died"),
         ("another desk is already running\n", "another desk is already running"),
+        ("INFO lease lost, stopping now\n", "INFO lease lost, stopping now"),
+        ("WARNING lease lost, stopping now\n", "WARNING lease lost, stopping now"),
     ],
-    ids=["own error", "failed child", "supervisor", "sentence"],
+    ids=["own error", "failed child", "supervisor", "sentence", "info", "warning"],
 )
 def test_an_exit_is_explained_by_its_last_words(survived, end, cause):
     """Otherwise to accept one of these exits would accept them all."""
-    assert cause_of(SURVIVED[survived] + end) == cause
+    assert cause_of(SURVIVED[survived] + end).partition("; before that it caught ")[0] == cause
+
+
+@pytest.mark.parametrize("end", ["the worker stops now", "INFO the worker stops now"])
+def test_two_caught_errors_before_the_same_last_words_are_two_causes(end):
+    """A program may catch every error at its top, log it, and shut down."""
+    causes = [cause_of(f"{traceback('main', error)}{end}\n") for error in (RESET, DIED)]
+
+    assert causes == [f"{end}; before that it caught {error}" for error in (RESET, DIED)]
+
+
+def test_an_error_that_was_caught_long_before_the_exit_is_no_part_of_its_cause():
+    """Whether it has happened in a run is chance."""
+    log = traceback("handle", RESET) + "INFO served a request\n" * 12 + "the lease is lost\n"
+
+    assert cause_of(log) == "the lease is lost"
 
 
 @pytest.mark.parametrize(
