@@ -158,7 +158,9 @@ class Drawn(
     is_repeat: bool = False
     """Whether these have had their turn, so that their details are left to chance."""
     messages_tried: dict[str, tuple[str, ...]] = {}
-    """Entry -> the kinds of message at which earlier seeds have crashed its service."""
+    """Entry -> the kinds of message at which earlier seeds have crashed its service. This seed
+    takes all the others.
+    """
     all_lead: bool = False
     """Whether each node leads once before the closing crash."""
     writes_max: Count = 0

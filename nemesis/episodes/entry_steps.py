@@ -7,7 +7,7 @@ has left stuck.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from math import ceil
 from typing import Any, Final
@@ -39,9 +39,7 @@ from nemesis.episodes.steps import EIO, EIO_ONCE, EPISODE, FULL
 from nemesis.targets import shuffled
 
 MESSAGE_CRASHES: Final = 6
-"""An entry crashes a service at so many kinds of message. The others get a later turn."""
-LATER_ROUNDS: Final = ceil(KINDS_MAX / MESSAGE_CRASHES) - 1
-"""That turn has so many episodes, since a further one would cost a start and an ending."""
+"""An episode crashes a service at so many kinds of message."""
 BURST_S: Final = 1.5
 """A service is made busy with the operations of so many seconds at once."""
 IDLE_MS: Final = 500
@@ -289,11 +287,20 @@ def draw_entry(
 
 
 def everyday_episodes(
-    entries: Sequence[Entry], rate_hz: float, *, is_repeat: bool, resumed: Collection[str] = ()
+    entries: Sequence[Entry],
+    rate_hz: float,
+    *,
+    is_repeat: bool,
+    tried: Mapping[str, Collection[str]],
 ) -> Generatorish:
-    """Return one episode for each of `entries`, under a load of `rate_hz`. Those that are `resumed`
-    have had some kinds of message in an earlier seed, and now get all the others.
+    """Return one episode for each of `entries`, under a load of `rate_hz`. Those in `tried` get
+    enough episodes for all further kinds of message: another seed would cost a start and an ending.
     """
+
+    def rounds(entry: Entry) -> int:
+        if entry.name not in tried:
+            return 1
+        return max(1, ceil((KINDS_MAX - len(tried[entry.name])) / MESSAGE_CRASHES))
 
     def draw(entry: Entry, context: Context) -> dict[str, Any]:
         order = shuffled(context, entry.target.scope.nodes)
@@ -305,5 +312,4 @@ def everyday_episodes(
         }
         return {"f": EPISODE, "value": value}
 
-    rounds = [one for one in entries for _ in range(LATER_ROUNDS if one.name in resumed else 1)]
-    return nemesis([once(partial(draw, entry)) for entry in rounds])
+    return nemesis([once(partial(draw, one)) for one in entries for _ in range(rounds(one))])

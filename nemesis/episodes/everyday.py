@@ -27,6 +27,7 @@ from harness.list_entries import (
     Place,
     entry_name,
     place_from,
+    target_and_fault,
     target_name,
 )
 from nemesis.episodes.random_names import with_random_names_joined
@@ -86,10 +87,11 @@ OF_OWN_SERVICES: Final = (
     KILL,
     Fault("long pause", "pause", ("pause",), 0, outage_s=OUTAGE_MIN_S),
 )
+LOST_REPLIES: Final = Fault("lost replies", AT_MESSAGE, ("kill", AT_MESSAGE), 5)
 OF_DEPENDENCIES: Final = (
     Fault("restart", "stop", ("stop",), 4),
     POWER_LOSS,
-    Fault("lost replies", AT_MESSAGE, ("kill", AT_MESSAGE), 5),
+    LOST_REPLIES,
     PARTITION,
 )
 OLD_DISK: Final = Fault("old disk", "roll-back", ("roll-back",), 4)
@@ -174,6 +176,11 @@ class Entry(NamedTuple):
             self.fault.cost_s + self.fault.turns * self.outage_s + ABSENCE_S * self.needs_absence
         )
         return cost_s + FAILOVER_S * bool(self.place and self.target.scope.fails_over)
+
+
+def is_at_messages(entry: str) -> bool:
+    """Return whether the entry with this name has a crash for each kind of message."""
+    return target_and_fault(entry)[1] in (MESSAGE_CRASHES.name, LOST_REPLIES.name)
 
 
 def entries_at_places(target: Target, seen: Seen) -> Iterator[Entry]:

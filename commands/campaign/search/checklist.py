@@ -23,7 +23,7 @@ from harness.checkers.run.episode_facts import (
     PLACES,
 )
 from harness.list_entries import fault_and_place, target_and_fault
-from nemesis.episodes.everyday import Seen
+from nemesis.episodes.everyday import Seen, is_at_messages
 
 TRIES_MAX: Final = 5
 """An entry that is never completed must not keep the search from all other faults."""
@@ -63,6 +63,10 @@ class Checklist:
 
     If it `is_repeatable`, what a seed gets does not depend on how many others run beside it. It
     goes on from the progress of `earlier` searches.
+
+    An entry at messages first gets a few kinds, so that it keeps no other entry waiting, and then a
+    seed of its own for the rest. A list that has all seeds and several `cores` goes first: such an
+    entry gets its seed at once, and other runs only get the cores that the list leaves free.
     """
 
     def __init__(
@@ -72,8 +76,11 @@ class Checklist:
         first: int,
         every: int,
         is_repeatable: bool,
+        cores: int = 1,
         earlier: Progress | None = None,
     ) -> None:
+        self._goes_first = every == 1 and cores > 1 and not is_repeatable
+        self._cores = cores
         self._list_with, self._every, self._is_repeatable = list_with, every, is_repeatable
         self._earlier = earlier or {}
         self._progress = deepcopy({**self._earlier})
@@ -96,7 +103,7 @@ class Checklist:
         if not self._open():
             awaited = [one for one, turn in self._turns.items() if not turn.is_repeat]
             if awaited and not self._is_repeatable:  # other kinds of run fill the time until then
-                return {}
+                return None if self._goes_first and len(awaited) >= self._cores else {}
             if not self._take_results(awaited):
                 return None
         found = self._open()
@@ -104,14 +111,17 @@ class Checklist:
         return found or _shuffled(self._entries(self._progress), draw)
 
     def hand_out(self, number: int, entries: Sequence[str]) -> dict[str, tuple[str, ...]]:
-        """Give `entries` to a seed. Return the kinds of message that each has had already."""
+        """Give `entries` to a seed. For one that takes all further kinds of message, return those
+        that it has had already.
+        """
         self._turns[number] = _Turn(entries, self.is_repeating)
         self._numbers.append(number)
         # The first seed shows places, so the one that strikes them does not wait long.
         step = min(self._every, 1 + len(self._numbers))
         self._next_number = number + step * (REPEATS_RARER if self.is_repeating else 1)
-        tried = {} if self.is_repeating else self._progress.get(MESSAGES_TRIED, {})
-        return {one: tuple(sorted(tried[one])) for one in entries if one in tried}
+        tried = self._progress.get(MESSAGES_TRIED, {})
+        whole = [] if self.is_repeating else filter(self._fills_a_seed, entries)
+        return {one: tuple(sorted(tried.get(one, ()))) for one in whole}
 
     def learn(self, number: int, record: RunRecord) -> None:
         """Take the `record` of a seed. What it has not completed, or not judged, is due again."""
@@ -141,9 +151,12 @@ class Checklist:
         taken = {one for turn in self._turns.values() for one in turn.entries}
         tries, costs = Counter(self._progress.get(_TRIES, {})), self._entries(self._progress)
         left = [one for one in costs if one not in taken and _may_come(one, self._progress)]
-        # All further kinds of message fill a seed, so those of two services run side by side.
-        costs = {**costs, **dict.fromkeys(self._progress.get(MESSAGES_TRIED, ()), inf)}
-        return {one: costs[one] for one in sorted(left, key=tries.__getitem__)}
+        left.sort(key=tries.__getitem__)
+        return {one: inf if self._fills_a_seed(one) else costs[one] for one in left}
+
+    def _fills_a_seed(self, entry: str) -> bool:
+        is_begun = entry in self._progress.get(MESSAGES_TRIED, ())
+        return is_begun or (self._goes_first and is_at_messages(entry))
 
     def _all_progress(self) -> Progress:
         progress = deepcopy(self._progress)

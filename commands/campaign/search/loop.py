@@ -173,7 +173,8 @@ class SearchLoop:
         elif self._is_quick:
             has_room = len(self._pending) < max(LAG, 2 * self._executor.jobs)
         else:
-            has_room = self._executor.has_room()
+            # What an ended seed has left of the list of faults is due once that is recorded.
+            has_room = self._executor.has_room() and not self._next_to_record()
         if self._is_too_late or not has_room:
             return False
         left_s = self._budget.end_s - time.time()

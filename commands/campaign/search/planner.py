@@ -57,6 +57,8 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
     is_long: bool = False
     lists_early: bool = False
     """Whether the budget has time for a cluster's first episodes after its first entries too."""
+    cores: int = 1
+    """How many runs can compute at the same time."""
     needs_all_guarantees: bool = False
     """Whether a pass needs every workload and each guarantee to be exercised, as in a night."""
     said = property(lambda self: self.chosen)  # its old name
@@ -136,6 +138,7 @@ class Planner:
             first=min(1, first) if mode.lists_early or listed is not None else first,
             every=every,
             is_repeatable=scenario.simulated,
+            cores=mode.cores,
             earlier=listed,
         )
         self._listed: dict[int, Attempt] = {}

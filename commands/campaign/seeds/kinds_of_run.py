@@ -103,6 +103,10 @@ CLUSTER_LIST_LENGTH: Final = 0.8
 """One of so many seeds works at the list of faults, in a cluster with this part of its seconds.
 Most bugs of a cluster need a sequence of faults, which only random episodes have.
 """
+SHORT_LISTED_SEEDS, LATER_ENTRIES_S = 2, 36.0
+"""After so many seeds, the entries of an application may cost so many seconds in any world. The
+first ones find most bugs, and a short run is quick to confirm; later ones save starts and endings.
+"""
 ALL_LEAD_EVERY: Final = 3
 """In one of so many seeds of `EPISODES`, each node leads before the closing crash."""
 

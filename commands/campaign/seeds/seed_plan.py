@@ -64,8 +64,10 @@ OVERRUN_S: Final = 5.0
 """How long after its time limit the episode of an application, or one at messages, still makes
 faults. Those of a cluster build on each other, so they go on as far as the budget allows.
 """
-ENTRIES_SLOWER: Final = {False: 1.5, True: 3.0}
-"""How many times their estimate the entries of a seed may take, by whether it is simulated."""
+ENTRIES_SLOWER, BESIDE_EPISODES_SLOWER = 3.0, 1.5
+"""How many times their estimate the entries of a seed may take. What it leaves costs another start
+and ending. They get less where they take real time from the random episodes of a database.
+"""
 FIRST_ENTRIES_SHARE: Final = 0.45
 """The first entries get at most this share of the time, since no ending was measured yet."""
 
@@ -275,7 +277,7 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
         drawn=Drawn(kind=kind),
     )
     if kind == EVERYDAY:
-        entries = _entries(place.due, _entry_seconds(plan, system))
+        entries = _entries(place.due, _entry_seconds(plan, system, place))
         return replace(plan, drawn=replace(plan.drawn, entries=entries))
     if kind not in (EPISODES, kinds.ONE_NODE):
         return plan
@@ -289,14 +291,24 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
 
 
 def _entries(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
-    """Return the first entries that are `due`, as many as fit into so many `seconds`."""
-    return tuple(due)[: max(1, bisect_right([*accumulate(due.values())], seconds))]
+    """Return the first entry that is `due`, and as many of the next as fit into so many `seconds`.
+    Those that fill a seed wait for their own.
+    """
+    first, *others = due
+    names = [first, *(one for one in others if due[one] < inf)]
+    return tuple(names[: max(1, bisect_right([*accumulate(map(due.__getitem__, names))], seconds))])
 
 
-def _entry_seconds(plan: Scenario, system: System) -> float:
+def _entry_seconds(plan: Scenario, system: System, place: Place) -> float:
     """Return what the entries of one seed may cost."""
+    if is_application(system) and place.listed >= kinds.SHORT_LISTED_SEEDS:
+        return kinds.LATER_ENTRIES_S
     is_cluster = not is_application(system) and not _is_single(plan, system)
     return _sizes(plan)[EVERYDAY].seconds * (kinds.CLUSTER_LIST_LENGTH if is_cluster else 1)
+
+
+def _entries_slower(plan: Scenario, system: System) -> float:
+    return ENTRIES_SLOWER if plan.simulated or is_application(system) else BESIDE_EPISODES_SLOWER
 
 
 def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
@@ -323,7 +335,7 @@ def _with_deadline(plan: Scenario, system: System, place: Place, *, is_chosen: b
     budget_s = max(length_s, left_s) if left_s < SECONDS_MAX else 0.0
     if plan.kind in (EVERYDAY, MESSAGES) or is_application(system):
         # With a lower limit of the user's, no seed would ever complete a long pause.
-        first_s = sum(_costs_s(plan, system)[:1]) * ENTRIES_SLOWER[plan.simulated]
+        first_s = sum(_costs_s(plan, system)[:1]) * _entries_slower(plan, system)
         budget_s = min(max(length_s, first_s * is_chosen) + OVERRUN_S, budget_s or SECONDS_MAX)
     ends_early = plan.simulated and plan.kind != kinds.CRASH
     drawn = replace(plan.drawn, budget_s=budget_s, ends_early=ends_early)
@@ -338,7 +350,7 @@ def _costs_s(plan: Scenario, system: System) -> list[float]:
 def _time_for_entries(plan: Scenario, system: System, place: Place, left_s: float) -> float:
     """Return the time limit of a seed that ends sooner if its entries are done."""
     cost_s = sum(_costs_s(plan, system))
-    length_s = max(cost_s, _entry_seconds(plan, system)) * ENTRIES_SLOWER[plan.simulated]
+    length_s = max(cost_s, _entry_seconds(plan, system, place)) * _entries_slower(plan, system)
     if not place.listed:
         left_s = max(LOAD_MIN_S, FIRST_ENTRIES_SHARE * left_s)
     return round(min(length_s, left_s, SECONDS_MAX), 1)

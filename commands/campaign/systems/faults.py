@@ -88,8 +88,8 @@ def system_faults(run: ResolvedRun, *ending: Nemesis) -> SystemFaults:
     packages = at_services(random_packages(names, options, pace), run, options)
     if "scope" in options and scenario.kind == EVERYDAY:
         entries, is_repeat = planned_entries(run), scenario.drawn.is_repeat
-        resumed = scenario.drawn.messages_tried if run.rules.lists_places else ()
-        episodes = everyday_episodes(entries, scenario.rate, is_repeat=is_repeat, resumed=resumed)
+        tried = scenario.drawn.messages_tried if run.rules.lists_places else {}
+        episodes = everyday_episodes(entries, scenario.rate, is_repeat=is_repeat, tried=tried)
         packages = [msgspec.structs.replace(packages[0], generator=episodes)]
     package = with_ending(packages, ending, first=strikes)
     if "scope" in options:

@@ -27,7 +27,7 @@ from harness.history.operation import NEMESIS, Operation
 from harness.list_entries import fault_and_place, target_and_fault
 from harness.scenario import Drawn, Scenario, dump_scenario
 from nemesis.episodes.entry_steps import draw_entry
-from nemesis.episodes.everyday import EVERYDAY
+from nemesis.episodes.everyday import EVERYDAY, is_at_messages
 from nemesis.episodes.steps import check_steps
 from reports.accounts import thin_phrase
 
@@ -39,9 +39,9 @@ LOG, RENAME = "at write of log while serving", "at rename of snapshot while serv
 ALL_FAULTS = ("clean-stop", "kill-process", "pause", "cut", "clock-set", "disk-full", "disk-eio")
 
 
-def planner(earlier=(), listed=None, **fields):
+def planner(earlier=(), listed=None, cores=1, **fields):
     usual = {"workload": "jobs", "system": OUTBOX, "world": "local", "nodes": 1}
-    mode = SearchMode(profiles=True, chosen=frozenset(fields))
+    mode = SearchMode(profiles=True, chosen=frozenset(fields), cores=cores)
     return Planner(Scenario(**usual | fields), None, mode, earlier, listed=listed)
 
 
@@ -336,6 +336,37 @@ def test_the_further_kinds_of_message_of_each_service_get_a_seed_of_their_own():
 
     assert len(resumed) > 1
     assert {len(entries) for entries in resumed} == {1}
+
+
+def first_plans(search):
+    """Return what seeds get before any of them has ended."""
+    plans = []
+    while len(plans) < 12 and (attempt := search.next_attempt()):
+        plans.append(attempt.scenario.drawn)
+    return plans
+
+
+def test_on_several_cores_an_entry_at_messages_gets_all_its_kinds_at_once():
+    """They would otherwise wait for the end of a long seed, while a core is idle."""
+    plans = first_plans(planner(cores=2))
+
+    at_messages = [one for one in plans if any(map(is_at_messages, one.entries))]
+    assert len(at_messages) > 1
+    assert [one.messages_tried for one in at_messages] == [
+        {entry: ()} for one in at_messages for entry in one.entries
+    ]
+    assert len(plans[0].entries) > 4
+
+
+def test_other_runs_get_only_the_cores_that_the_list_of_an_application_leaves_free():
+    """They would slow down the entries."""
+    assert {one.kind for one in first_plans(planner(cores=2))} == {EVERYDAY}
+    assert first_plans(planner(cores=32))[-1].kind != EVERYDAY
+
+
+def test_the_number_of_cores_changes_no_simulated_seed():
+    """A simulated search gives the same result on any machine."""
+    assert first_plans(planner(cores=8, world="sim")) == first_plans(planner(world="sim"))
 
 
 def test_the_kinds_of_message_of_all_episodes_of_an_entry_count_as_tried():
