@@ -25,7 +25,7 @@ from commands.campaign.run.executor import Executor, Outcome
 from commands.campaign.run.worker_process import WorkerDied
 from commands.campaign.search import job, loop, many_seeds, runner
 from commands.campaign.search.determinism_check import NotDeterministic
-from commands.campaign.search.planner import SearchMode
+from commands.campaign.search.planner import Planner, SearchMode
 from commands.campaign.search.run_record import result_of
 from commands.cli import search as command
 from harness.checkers.run.shared_data import DISTURBED
@@ -328,6 +328,22 @@ def test_the_results_of_a_system_do_not_wait_long_for_a_slow_seed(tmp_path) -> N
     script = searched(tmp_path, "simulated", [Run(takes_s=inf), *[Run()] * 20, Run("invalid")])
 
     assert (script.summary.seeds, others(script)) == (21, [("unchecked", 0)])
+
+
+def test_the_next_seed_is_planned_with_the_result_of_the_one_that_has_ended(tmp_path, monkeypatch):
+    """Or what that one has left of the list of faults would lose its place to a random seed."""
+    planned, known, next_attempt = [], [], Planner.next_attempt
+
+    def plan(planner, *arguments):
+        planned.append(len(known))
+        return next_attempt(planner, *arguments)
+
+    monkeypatch.setattr(Planner, "next_attempt", plan)
+    monkeypatch.setattr(Planner, "learn_from_seed", lambda _, result: known.append(result) or ())
+
+    searched(tmp_path, "real", [Run()] * 3, jobs=1)
+
+    assert planned[:3] == [0, 1, 2]
 
 
 def test_runs_that_outlast_the_budget_are_cut_off_and_counted(tmp_path) -> None:
