@@ -95,6 +95,8 @@ class Rules:
     """Drawn faults wait until each operation of the load has got an answer."""
     looks_for_stuck_nodes = _Since(8)
     """When work is overdue or clients are not served, a run looks where its nodes wait."""
+    prepares_services_once = _Since(8)
+    """Simulated seeds share the prepared files of the first service, whichever that is."""
 
     @property
     def is_outdated(self) -> bool:

@@ -13,7 +13,7 @@ from simulator_lab import python
 from commands.campaign.systems import preparation, simulation
 from commands.campaign.systems.resolved_run import resolve
 from commands.cli import main
-from harness.scenario import Scenario
+from harness.scenario import WORKLOAD_RULES, Scenario
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -98,6 +98,38 @@ def test_nodes_that_are_prepared_side_by_side_are_also_prepared_once(tmp_path: P
         found.append([(run / "nodes" / name / "data/copy").read_text() for name in ("n1", "n2")])
 
     assert found[0] == found[1]
+
+
+WITH_A_SERVICE = f"""
+from cluster.systems.redis import Redis
+from reprise import Service
+
+class Store(Service):
+    def prepare(self, node):
+        node.run(["sh", "-c", "{RANDOM} > id"])
+
+    def command(self, node):
+        return ["sleep", "100"]
+
+class Own(Redis):
+    services = {{"store": Store}}
+"""
+
+
+@pytest.mark.parametrize(("options", "different"), [({}, 1), ({WORKLOAD_RULES: 7}, 2)])
+def test_the_service_of_a_system_that_prepares_nothing_is_prepared_once(
+    tmp_path: Path, options: dict[str, int], different: int
+) -> None:
+    """But a seed of an earlier release runs the commands itself, as it did then."""
+    (system := tmp_path / "own.py").write_text(WITH_A_SERVICE)
+    found = set()
+    for seed in (1, 2):
+        (run := tmp_path / str(seed)).mkdir()
+        scenario = Scenario(workload="set", system=str(system), seed=seed, nodes=1, options=options)
+        simulation.run_simulator(resolve(scenario), load=False, folder=str(run))
+        found.add((run / "nodes/store-1/data/id").read_text())
+
+    assert len(found) == different
 
 
 @pytest.mark.long("variants", gate=["always-0-seeds0"])

@@ -14,7 +14,8 @@ from contextlib import suppress
 
 import msgspec
 
-from cluster.systems.system import System
+from cluster.systems.services import services_of
+from cluster.systems.system import Service
 from cluster.worlds.hosts.simulator.moved_folders import Move
 from cluster.worlds.hosts.simulator.prepared import Archive
 from cluster.worlds.hosts.simulator.server import Ending
@@ -64,8 +65,9 @@ def preparation_of(
     A failed one keeps nothing, so the run itself meets the failure and reports it.
     """
     scenario, kind = run.scenario, type(run.system)
-    description = getattr(kind, "description", None)
-    if kind.prepare is System.prepare or not getattr(description, "prepare", True):
+    # Later services are prepared while the first runs, and their commands may talk to it.
+    first = next(iter(services_of(kind).values()), kind)
+    if not (_prepares(kind) or (run.rules.prepares_services_once and _prepares(first))):
         return None
     shared = {*kind.options, VERSIONS, FIRST_VERSIONS} - {*kind.draws}
     options = {name: scenario.options[name] for name in sorted(shared & {*scenario.options})}
@@ -84,6 +86,12 @@ def preparation_of(
         if len(_kept) > _KEPT_MAX:
             del _kept[next(iter(_kept))]
         return _kept[key]
+
+
+def _prepares(kind: type[Service]) -> bool:
+    """Return whether a service may have commands that prepare its nodes."""
+    description = getattr(kind, "description", None)
+    return kind.prepare is not Service.prepare and bool(getattr(description, "prepare", True))
 
 
 def _versions_of(paths: list[str]) -> dict[str, tuple[int, int]]:
