@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
+import select
 import signal
 import struct
 import time
@@ -18,7 +19,7 @@ import pytest
 
 from cluster.worlds.hosts.simulator.clocks import EPOCH_NS, MILLISECOND_NS, SECOND_NS, NodeClock
 from cluster.worlds.hosts.simulator.cycles import resting_state
-from cluster.worlds.hosts.simulator.guests import Node, Thread
+from cluster.worlds.hosts.simulator.guests import Node, Pollers, Thread
 from cluster.worlds.hosts.simulator.links import CLIENTS, Links, retry_ns
 from cluster.worlds.hosts.simulator.prepared import _pack, _unpack
 from cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NEVER, NOW, WALL, Scheduler, throw
@@ -66,6 +67,24 @@ def test_the_clock_jumps_to_timers_which_fire_by_time_and_then_as_they_were_set(
 
     assert scheduler.next_thread() is thread
     assert (fired, scheduler.clock[NOW]) == ([(5, "a"), (5, "b"), (7, "c")], 8)
+
+
+def test_the_pollers_of_a_node_are_ready_in_the_order_in_which_they_came() -> None:
+    """Not in that of their descriptors. One whose pipe is empty waits, one that left is ignored."""
+    pollers, pipes = Pollers(), [os.pipe() for _ in range(4)]
+    late, idle, left, early = threads = [thread_of() for _ in pipes]
+    for thread, (reading, writing) in zip(threads, pipes, strict=True):
+        thread.polled = {reading: select.POLLIN}
+        os.write(writing, b"" if thread is idle else b"x")
+    for thread in (early, idle, left, late):
+        pollers.add(thread)
+    pollers.discard(left)
+
+    ready = pollers.ready()
+    for descriptor in chain(*pipes):
+        os.close(descriptor)
+
+    assert ready == [early, late]
 
 
 def test_a_thread_that_is_woken_early_and_twice_runs_once() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ctypes
 import os
 import select
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from random import Random
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Protocol
@@ -46,6 +46,38 @@ class Root(Protocol):
     def opened(self, path: str) -> str: ...
 
 
+class Pollers:
+    """The threads of a node that wait for descriptors.
+
+    They are asked about after each turn of that node, and a database has dozens of idle ones. So
+    one system call looks at the descriptors of all.
+    """
+
+    def __init__(self) -> None:
+        self._threads: dict[Thread, None] = {}
+        self._all = select.poll()
+
+    def add(self, thread: Thread) -> None:
+        """Watch what a thread has `polled`; these copies must stay open until `discard`."""
+        self._threads[thread] = None
+        for copy, events in thread.polled.items():
+            self._all.register(copy, events)
+
+    def discard(self, thread: Thread) -> None:
+        """Forget a thread, if it is here."""
+        if thread in self._threads:
+            del self._threads[thread]
+            for copy in thread.polled:
+                self._all.unregister(copy)
+
+    def ready(self) -> Sequence[Thread]:
+        """Return those whose wait is over, in the order in which they came."""
+        if not self._threads or not (found := self._all.poll(0)):
+            return ()
+        copies = dict(found).keys()
+        return [thread for thread in self._threads if not copies.isdisjoint(thread.polled)]
+
+
 class Node:
     """A simulated machine. That of the runner has the clients."""
 
@@ -66,8 +98,7 @@ class Node:
         self.processes: dict[int, Process] = {}
         self.ended_ns = 0
         """When it last lost its last process."""
-        self.pollers: dict[Thread, None] = {}
-        """Threads that wait for descriptors."""
+        self.pollers = Pollers()
         self.futexes: dict[int, list[Thread]] = {}
         """Threads that wait for futexes which processes share."""
         self.paused = False
@@ -171,6 +202,7 @@ class Thread:
         "number",
         "parked",
         "pointer",
+        "polled",
         "poller",
         "process",
         "registers",
@@ -203,6 +235,8 @@ class Thread:
         """Whether nothing that happens to its node wakes it."""
         self.timer: list[Any] | None = None
         self.poller: select.poll | None = None
+        self.polled: dict[int, int] = {}
+        """The copies for which its `poller` waits, with their events."""
         self.copies: dict[int, int] = {}
         self.signal = 0
         """The signal that it gets when it goes on."""

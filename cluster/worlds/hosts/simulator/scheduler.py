@@ -190,9 +190,8 @@ class Scheduler:
                 if action:
                     action(argument)
             for node in changed:
-                for thread in [*node.pollers]:
-                    if thread.poller.poll(0):  # type: ignore[union-attr]  # pollers have one
-                        self.wake(thread)
+                for thread in node.pollers.ready():
+                    self.wake(thread)
             changed.clear()
             while ready:
                 thread = ready.pop(int(self._draw() * len(ready)) if len(ready) > 1 else 0)
@@ -214,4 +213,4 @@ class Scheduler:
             thread.timer[2] = thread.timer[3] = None
             thread.timer = None
         if thread.poller is not None:
-            thread.node.pollers.pop(thread, None)
+            thread.node.pollers.discard(thread)

@@ -88,18 +88,20 @@ class Waits:
         poller = thread.poller
         if poller is None:
             poller = select.poll()
+            thread.polled = {}
             for descriptor, events in polled:
                 copy = thread.borrow(descriptor)
                 if copy < 0:
                     return READY  # for an error
                 poller.register(copy, events)
+                thread.polled[copy] = events
             thread.poller = poller if thread.copies else None
         if poller.poll(0):
             return READY
         if until_ns <= self._clock[NOW]:
             return TIMED_OUT
         if thread.poller is not None:
-            thread.node.pollers[thread] = None
+            thread.node.pollers.add(thread)
         thread.streak = 0
         self._scheduler.park(thread, until_ns)
         return PARKED
