@@ -97,6 +97,8 @@ class Rules:
     """When work is overdue or clients are not served, a run looks where its nodes wait."""
     prepares_services_once = _Since(8)
     """Simulated seeds share the prepared files of the first service, whichever that is."""
+    polls_thinly = _Since(8)
+    """While a single read waits for earlier work, the load is as thin as in an outage."""
 
     @property
     def is_outdated(self) -> bool:

@@ -1,6 +1,6 @@
 """`RunSignals`: what faults and checkers tell the generators of a run while it goes on."""
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Sized
 from typing import Protocol, TypeVar
 
 import msgspec
@@ -19,6 +19,10 @@ class Backlog(Protocol):
     """How many reads have looked for the awaited work, and how many of them saw progress."""
     only_reads: bool
     """Whether clients hand in no further work until the wait ends."""
+
+    @property
+    def awaited(self) -> Sized:
+        """The reads that have not seen their work yet."""
 
     def begin_wait(self, now_ns: int) -> None:
         """Let clients look for all work that was acknowledged until now."""

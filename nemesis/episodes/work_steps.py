@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from cluster.worlds.run_settings import rules_of, settings_of
-from cluster.worlds.run_signals import signals_of
+from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.time_spent import BACKLOG
 from harness.generator import SECOND_NS
 from nemesis.episodes.course import Course
@@ -65,10 +65,17 @@ class WorkSteps:
         with self._waiting(), signals.spent.on(BACKLOG):
             await wait_until(world, self._is_done, WRITING_NS)
             self._only_read()
-            while not self._is_done() and world.now_ns() < end_ns and await self._makes_progress():
-                pass
+            polling = self._while_it_progresses(end_ns)
+            # Several reads share the thin load, and could not show their progress in time.
+            is_thin = rules_of(world).polls_thinly and self._awaited() == 1
+            await (outage(world, polling, BACKLOG) if is_thin else polling)
             # The load of a shrunk run may have no reads left.
             return self._is_done() or not any(one.answers for one in signals.backlogs)
+
+    async def _while_it_progresses(self, end_ns: int) -> None:
+        while not self._is_done() and self._world.now_ns() < end_ns:
+            if not await self._makes_progress():
+                return
 
     async def _makes_progress(self) -> bool:
         before = self._changes()
@@ -77,6 +84,9 @@ class WorkSteps:
             return self._changes() > before or self._is_done()
 
         return await wait_until(self._world, has_changed, self._settings.standstill_ns)
+
+    def _awaited(self) -> int:
+        return sum(len(one.awaited) for one in self._signals.backlogs)
 
     def _changes(self) -> int:
         return sum(one.changes for one in self._signals.backlogs)

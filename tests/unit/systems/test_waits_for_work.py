@@ -1,0 +1,50 @@
+"""How much load there is while an episode waits for earlier work."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from cluster.rules import Rules
+from cluster.worlds.run_settings import RunSettings
+from cluster.worlds.run_signals import RunSignals
+from harness.generator import SECOND_NS
+from nemesis.episodes.work_steps import WorkSteps
+
+
+class SlowWorker:
+    """A world, and its backlog: so many `reads` see their work done after two seconds."""
+
+    answers, changes, only_reads = 1, 0, False
+
+    def __init__(self, reads, version):
+        self.awaited, self.rules = [None] * reads, Rules(version)
+        self.signals = RunSignals(backlogs=[self])
+        self.settings = RunSettings(standstill_ns=5 * SECOND_NS)
+        self.time_ns = self.thin_ns = 0
+
+    def now_ns(self):
+        return self.time_ns
+
+    async def sleep(self, duration_ns):
+        self.time_ns += duration_ns
+        self.thin_ns += duration_ns * self.signals.is_waiting
+
+    def is_done(self):
+        return self.time_ns >= 2 * SECOND_NS
+
+    def begin_wait(self, _now_ns):
+        pass
+
+    def end_wait(self):
+        pass
+
+
+@pytest.mark.parametrize(("reads", "version", "thin_s"), [(1, 8, 1), (5, 8, 0), (1, 7, 0)])
+def test_one_read_that_shows_all_work_is_polled_thinly_after_a_second(reads, version, thin_s):
+    """Several reads need the full rate, or their work would seem to stand still."""
+    world = SlowWorker(reads, version)
+    steps = WorkSteps(SimpleNamespace(world=world), None, None)
+
+    assert asyncio.run(steps.earlier_work_is_done())
+    assert world.thin_ns == thin_s * SECOND_NS
