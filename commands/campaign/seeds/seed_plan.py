@@ -6,11 +6,9 @@ the system's safe settings are drawn from the seed itself. What the user chose s
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections import deque
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from itertools import accumulate
 from math import ceil, inf
 from typing import Final, NamedTuple, TypeVar
 
@@ -291,12 +289,13 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
 
 
 def _entries(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
-    """Return the first entry that is `due`, and as many of the next as fit into so many `seconds`.
-    Those that fill a seed wait for their own.
-    """
-    first, *others = due
-    names = [first, *(one for one in others if due[one] < inf)]
-    return tuple(names[: max(1, bisect_right([*accumulate(map(due.__getitem__, names))], seconds))])
+    """Return the first entry that is `due`, and each further one that still fits into `seconds`."""
+    taken: list[str] = []
+    for entry, cost_s in due.items():
+        if cost_s <= seconds or not taken:
+            taken.append(entry)
+            seconds -= cost_s
+    return tuple(taken)
 
 
 def _entry_seconds(plan: Scenario, system: System, place: Place) -> float:

@@ -278,10 +278,25 @@ def test_seeds_that_run_at_once_share_the_list_and_random_kinds_follow():
 
     seeds = [search.next_attempt().scenario for _ in range(6)]
 
-    assert [entry for one in seeds for entry in one.drawn.entries] == listed()
+    left = listed()
+    for one in seeds[:4]:
+        assert one.drawn.entries[0] == left[0]
+        assert [entry for entry in left if entry in one.drawn.entries] == [*one.drawn.entries]
+        left = [entry for entry in left if entry not in one.drawn.entries]
+    assert not left
     assert [one.kind for one in seeds] == [*[EVERYDAY] * 4, "episodes", "episodes"]
     subject_of(OUTBOX).check(seeds[0])
     assert msgspec.convert(tomllib.loads(dump_scenario(seeds[0])), Scenario) == seeds[0]
+
+
+def test_a_quick_entry_fills_the_room_that_a_long_one_leaves_in_a_seed():
+    """It would otherwise wait for the end of the long one, or need a seed of its own."""
+    search = planner()
+
+    seeds = [search.next_attempt().scenario.drawn.entries for _ in range(4)]
+
+    assert seeds[-1] == ("system: long outage",)
+    assert listed()[-2:] == ["system: long outage", "system: kill"]
 
 
 def test_what_a_seed_had_no_time_for_comes_next_also_after_an_interruption():
