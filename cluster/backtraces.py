@@ -32,8 +32,6 @@ _OF_A_SUPERVISOR: Final = re.compile(
 """Such a line only tells that another process has failed."""
 _LAST_ROWS: Final = 30
 """How far the backtrace of a dead child may be from the line of its supervisor."""
-_CLOSING_ROWS: Final = 12
-"""How much a program may say between an error that it catches and the exit that this causes."""
 
 
 class Crash(NamedTuple):
@@ -89,9 +87,8 @@ def is_caught(line: str, output: str) -> bool:
 def crash_behind(line: str, output: str) -> Crash | None:
     """Return the crash for which the telling `line` of a program's last `output` stands.
 
-    If `line` is that of a supervisor, this is the crash that has just ended its child. Nothing
-    tells whether an error that was caught just before `line` has caused the exit or was survived,
-    and each alone could be the same for two bugs. So the result then names both.
+    If `line` is that of a supervisor, this is the crash that has just ended its child. Any other
+    backtrace is of an error that the program has survived.
     """
     rows = _rows(output)
     by_row, told = _reports_by_row(rows), _rows_of(line, rows)
@@ -103,12 +100,7 @@ def crash_behind(line: str, output: str) -> Crash | None:
         child = next((one for one in near if not _OF_A_SUPERVISOR.search(one.error)), None)
         if child and (child.is_uncaught or _FAILED_START.search(words)):
             return child.crash
-    if own or not told:
-        return own.crash if own else None
-    before = (by_row[at] for at in range(told[-1], told[-1] - _CLOSING_ROWS, -1) if at in by_row)
-    if (last := next(before, None)) and not last.is_uncaught:
-        return Crash(f"{line}; before that it caught {last.error}", "")
-    return None
+    return own.crash if own else None
 
 
 def after_caught_error(output: str) -> str:

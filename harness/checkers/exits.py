@@ -43,8 +43,6 @@ class ExitSigner:
         crash = self._crashes.get((ending.node, ending.incarnation))
         if not crash or crash.error.rpartition(": ")[2] in ending.message:
             return ending.message
-        if crash.error.startswith(ending.message):
-            return crash.error
         return f"{ending.message} (caused by {crash.error})"
 
     def fields(self, ending: Stopped) -> dict[str, Any]:

@@ -150,7 +150,7 @@ class SingleNode:
 
     def _failure(self) -> tuple[str, Crash | None]:
         line, crash = failure_in(self._host.log, self._log_start)
-        return (line, crash) if crash or is_error(line) or not self._host.is_running else ("", None)
+        return (line, crash) if is_error(line) or not self._host.is_running else ("", None)
 
     async def _work(self, tracebacks: Path) -> tuple[float, int]:
         """Do what is recorded; return how long the first start took, and when it was over."""

@@ -111,8 +111,8 @@ class Checklist:
         return found or _shuffled(self._entries(self._progress), draw)
 
     def hand_out(self, number: int, entries: Sequence[str]) -> dict[str, tuple[str, ...]]:
-        """Give `entries` to a seed. For one that takes all further kinds of message, return those
-        that it has had already.
+        """Give `entries` to a seed. Return the kinds of message that were tried, for each entry
+        that now gets all its remaining ones.
         """
         self._turns[number] = _Turn(entries, self.is_repeating)
         self._numbers.append(number)

@@ -136,7 +136,7 @@ def run_seeds(
     cores = jobs or os.cpu_count() or 1
     is_long = seeds is None or seeds >= _LONG_SEARCH_SEEDS
     lists_early = is_long and (budget_s or 0) > _SHORT_BUDGET_S
-    mode = msgspec.structs.replace(mode, is_long=is_long, lists_early=lists_early, cores=cores)
+    mode = msgspec.structs.replace(mode, is_long=is_long, lists_early=lists_early)
     subject, began_s = subject or subject_of(scenario.system), time.monotonic()
     runner = Runner(store, start_time, partial(run_seed, subject=subject), subject)
     if scheduler in ("", LOCAL):  # other workers have worlds of their own
@@ -145,6 +145,7 @@ def run_seeds(
     with deferring_interrupts(), ExitStack() as stack:
         with interruptible():
             workers = stack.enter_context(dask_pool(scheduler, cores, say, scenario))
+        mode = msgspec.structs.replace(mode, cores=max(cores, workers.jobs if workers else 0))
         spent_s = memory.spent_s + time.monotonic() - began_s
         found = search(
             scenario,
