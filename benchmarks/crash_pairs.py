@@ -19,8 +19,7 @@ from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from cluster.backtraces import crash_behind
-from cluster.telling_line import telling_line
+from cluster.telling_line import failure_told
 from harness.checkers.signature import error_and_place, signed_fields, with_place
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -83,8 +82,7 @@ def crashes(program: Program, *, is_edited: bool) -> Iterator[tuple[str, str]]:
 
 def message_of(log: str) -> str:
     """Return the message in the signature of a node that has ended with this `log`."""
-    line = telling_line(log)
-    return with_place(*error_and_place(signed_fields(line, crash_behind(line, log), ())))
+    return with_place(*error_and_place(signed_fields(*failure_told(log), ())))
 
 
 def main() -> None:

@@ -16,12 +16,14 @@ from enum import IntEnum
 from itertools import pairwise, takewhile
 from typing import NamedTuple
 
-from cluster.backtraces import after_caught_error
+from cluster.backtraces import Crash, after_caught_error, crash_behind
 from cluster.log_record import LogRecord, plain_text, read_record
 from cluster.random_tokens import without_tokens
 
 MESSAGE_MAX = 240
 """Characters of a line without its particulars."""
+CAUGHT = "; before that it caught "
+"""What joins the last words of a program and the error before them."""
 NODE_EVENT = "Emitted 'error' event "
 """How Node begins the second stack of an error that nobody has listened for."""
 _LINE_MAX, _LINES_MAX = 4000, 5000
@@ -103,6 +105,7 @@ _FAREWELL = _any_of(
     r"[\w ]{0,40}, (?:exiting|aborting) abnormally\W*|aborting \w+ due to [\w ]+",
     r"[\w ,;]{0,60} (?:(?:previous|earlier|above) errors?|errors? above)\W*",
     r"make(?:\[\d+\])?: \*\*\*.*|FAILED \(\w+=.*|FAIL\s+\S+\s+[\d.]+s|\d+ failed\b.* in [\d.]+s",
+    r"ran \d+ tests? in [\d.]+s",
     flags=re.IGNORECASE,
 )
 _TROUBLE = _any_of(
@@ -132,7 +135,7 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
         # With no error above them, indented lines are a list of findings and no backtrace.
         listed = (row.strip() for row in reversed(rows[-_NEAR_LINES:]) if row[0].isspace())
         return next((one for one in listed if one.count(" ") > 1 and is_error(one)), best.text)
-    # A program that goes on to a sentence of its own has survived the error that it caught.
+    # A program that goes on to a sentence of its own may have survived the error that it caught.
     last = near[-1]
     is_sentence = last.weight <= _Weight.PLAIN and last.text.count(" ") > 1
     if is_sentence and best.weight == _Weight.ERROR and not counts_caught:
@@ -140,6 +143,21 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
         if last.text in rest:
             return telling_line(rest)
     return best.text
+
+
+def failure_told(output: str, *, has_ended: bool = True) -> tuple[str, Crash | None]:
+    """Return the telling line, and the crash with which to sign it if there is a backtrace.
+
+    Nothing tells whether an error that was caught just before the last words has caused the exit,
+    and each alone may be the same for two bugs. So the crash then names both. A program that still
+    runs has no last words.
+    """
+    error = telling_line(output, counts_caught=True)
+    line = telling_line(output) if has_ended else error
+    crash = crash_behind(line, output)
+    if not crash and line != error and (caught := crash_behind(error, output)):
+        crash = Crash(f"{read_record(line).message}{CAUGHT}{caught.error}", caught.place)
+    return line, crash
 
 
 def is_error(line: str) -> bool:

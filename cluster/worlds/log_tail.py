@@ -3,9 +3,9 @@
 import os
 from pathlib import Path
 
-from cluster.backtraces import Crash, crash_behind
+from cluster.backtraces import Crash
 from cluster.masking.in_force import masked
-from cluster.telling_line import telling_line
+from cluster.telling_line import failure_told, telling_line
 
 _TAIL_BYTES = 4096
 _BACKTRACE_BYTES = 1 << 18
@@ -27,8 +27,6 @@ def error_in(log: Path, start: int = 0) -> str:
     return telling_line(log_tail(log, start, _BACKTRACE_BYTES))
 
 
-def failure_in(log: Path, start: int = 0) -> tuple[str, Crash | None]:
-    """Return the same line, and the crash for which it stands if there is a backtrace."""
-    output = log_tail(log, start, _BACKTRACE_BYTES)
-    line = telling_line(output)
-    return line, crash_behind(line, output)
+def failure_in(log: Path, start: int = 0, *, has_ended: bool = True) -> tuple[str, Crash | None]:
+    """Return the same line with its crash, see `failure_told`."""
+    return failure_told(log_tail(log, start, _BACKTRACE_BYTES), has_ended=has_ended)

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from typing import Any, Final
 
 from cluster.backtraces import Crash
-from cluster.telling_line import is_error
+from cluster.telling_line import CAUGHT, is_error
 from cluster.trace import Backtrace, Event, ExitExcused, Started, Stopped
 from harness.checkers.signature import signed_fields
 
@@ -41,21 +41,30 @@ class ExitSigner:
     def words(self, ending: Stopped) -> str:
         """Return the telling line of this exit, and the root of its error if that is another."""
         crash = self._crashes.get((ending.node, ending.incarnation))
+        if caught := _caught_in(crash):
+            return ending.message + caught
         if not crash or crash.error.rpartition(": ")[2] in ending.message:
             return ending.message
         return f"{ending.message} (caused by {crash.error})"
 
     def fields(self, ending: Stopped) -> dict[str, Any]:
         """Return the fields that sign a finding about this exit."""
-        signal = signal_of(ending)
+        signal, crash = signal_of(ending), self._crashes.get((ending.node, ending.incarnation))
         if signal and not is_error(ending.message):
             # It had no time to say why. What it happened to log last differs from seed to seed.
-            return {"message": f"ended by {signal}"}
+            how = f"ended by {signal}"
+            if crash and (caught := _caught_in(crash)):
+                return signed_fields(how, Crash(how + caught, crash.place), self._nodes)
+            return {"message": how}
         # As processes, but not in simulation, nodes of the reference cluster say their names first.
         line = ending.message.removeprefix(f"{ending.node}: ")
-        crash = self._crashes.get((ending.node, ending.incarnation))
         fields = signed_fields(line, crash, self._nodes)
         return fields if fields["message"] else {"message": "ended without a message"}
+
+
+def _caught_in(crash: Crash | None) -> str:
+    """Return what `crash` says about an error before the last words, if anything."""
+    return "".join(crash.error.partition(CAUGHT)[1:]) if crash else ""
 
 
 def message_of(ending: Stopped, nodes: Collection[str]) -> str:

@@ -149,8 +149,9 @@ class SingleNode:
         return Symptom(words, error, log=log_tail(self._host.log, self._log_start))
 
     def _failure(self) -> tuple[str, Crash | None]:
-        line, crash = failure_in(self._host.log, self._log_start)
-        return (line, crash) if is_error(line) or not self._host.is_running else ("", None)
+        has_ended = not self._host.is_running
+        line, crash = failure_in(self._host.log, self._log_start, has_ended=has_ended)
+        return (line, crash) if is_error(line) or has_ended else ("", None)
 
     async def _work(self, tracebacks: Path) -> tuple[float, int]:
         """Do what is recorded; return how long the first start took, and when it was over."""

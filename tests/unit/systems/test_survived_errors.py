@@ -4,11 +4,14 @@ import io
 
 import pytest
 
-from cluster.backtraces import crash_behind
 from cluster.systems.last_words import crash_in
 from cluster.systems.log_errors import LOG_ERRORS
-from cluster.telling_line import telling_line
+from cluster.telling_line import CAUGHT, failure_told
+from cluster.trace import Stopped
 from cluster.worlds.system.log_search import find_matches
+from cluster.worlds.system.node import backtrace_of
+from harness.checkers.exits import ExitSigner
+from harness.checkers.signature import error_and_place
 
 RESET = "ConnectionResetError: [Errno 104] Connection reset by peer"
 DIED = "RuntimeError: worker thread died"
@@ -24,8 +27,7 @@ def traceback(outermost, error, statement="work()"):
 
 
 def cause_of(log):
-    line = telling_line(log)
-    crash = crash_behind(line, log)
+    line, crash = failure_told(log)
     return crash.error if crash else line
 
 
@@ -55,15 +57,70 @@ SURVIVED = {
 )
 def test_an_exit_is_explained_by_its_last_words(survived, end, cause):
     """Otherwise to accept one of these exits would accept them all."""
-    assert cause_of(SURVIVED[survived] + end).partition("; before that it caught ")[0] == cause
+    line, crash = failure_told(SURVIVED[survived] + end)
+
+    assert line == cause
+    assert not crash or crash.error.partition(CAUGHT)[0] in cause
 
 
-@pytest.mark.parametrize("end", ["the worker stops now", "INFO the worker stops now"])
-def test_two_caught_errors_before_the_same_last_words_are_two_causes(end):
+def signer_of(log, exit_code=1):
+    line, crash = failure_told(log)
+    fields = {"node": "n1", "incarnation": 1, "at_ns": 0, "cause": "error"}
+    ending = Stopped(exit_code=exit_code, message=line, **fields)
+    return ExitSigner([backtrace_of(ending, crash), ending], ["n1"]), ending
+
+
+@pytest.mark.parametrize(
+    ("end", "exit_code"),
+    [
+        ("the worker stops now", 1),
+        ("INFO the worker stops now", 1),
+        ('{"level":"info","msg":"the worker stops now"}', 1),
+        ("INFO closing one more connection\n\n" * 8 + "INFO the worker stops now", 1),
+        ("INFO the worker stops now", -6),
+    ],
+    ids=["plain", "info", "json", "blank lines", "abort"],
+)
+def test_caught_errors_before_the_same_last_words_are_different_causes(end, exit_code):
     """A program may catch every error at its top, log it, and shut down."""
-    causes = [cause_of(f"{traceback('main', error)}{end}\n") for error in (RESET, DIED)]
+    bugs = [traceback("ack", RESET), traceback("ack", DIED), traceback("claim", DIED)]
 
-    assert causes == [f"{end}; before that it caught {error}" for error in (RESET, DIED)]
+    exits = [signer_of(f"{bug}{end}\n", exit_code) for bug in bugs]
+
+    assert len({error_and_place(signer.fields(ending)) for signer, ending in exits}) == len(bugs)
+
+
+def test_the_summary_of_unittest_is_no_reason_to_fail():
+    """It catches the error of each test, and then counts the tests."""
+    log = (
+        traceback("test_a", "AssertionError: 1 != 2") + "Ran 1 test in 0.001s\nFAILED (errors=1)\n"
+    )
+
+    assert cause_of(log) == "AssertionError: 1 != 2"
+
+
+def test_a_finding_quotes_the_last_words_and_the_error_before_them():
+    """The reader can tell which of them matters."""
+    end = "2026-01-01 10:00:00,123 INFO the worker stops now"
+    signer, ending = signer_of(f"{traceback('ack', 'KeyError: 1')}{end}\n")
+
+    assert signer.words(ending) == f"{end}; before that it caught KeyError: 1"
+
+
+def test_a_caught_error_neither_signs_nor_excuses_a_later_crash():
+    """Faults make such errors, so they come before many crashes by chance."""
+    panic = "thread 'main' panicked at src/a.rs:1:1:\nbad offset\n"
+    log = traceback("handle", RESET) + panic
+
+    assert failure_told(log) == failure_told(panic)
+    assert crash_in(log) == crash_in(panic) != []
+
+
+def test_a_program_that_still_runs_is_signed_with_its_error():
+    """What it has logged last is chance."""
+    log = traceback("load", DIED) + "INFO still waiting for data\n"
+
+    assert failure_told(log, has_ended=False) == (DIED, (DIED, "load"))
 
 
 def test_an_error_that_was_caught_long_before_the_exit_is_no_part_of_its_cause():

@@ -21,10 +21,9 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.backtraces import crash_behind
 from cluster.ledger import legible
 from cluster.masking.in_force import masked
-from cluster.telling_line import signed_message, telling_line, without_particulars
+from cluster.telling_line import failure_told, signed_message, without_particulars
 from cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
 from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.disks.recording import stacks
@@ -68,11 +67,11 @@ class Ending(msgspec.Struct, frozen=True):
         how = f"exit code {self.code}"
         if self.code < 0:
             how = f"ended by signal {-self.code} ({signal.strsignal(-self.code) or 'unknown'})"
-        line = telling_line(self.log)
+        line, crash = failure_told(self.log)
         if not (rough := without_particulars(line)):
             return Symptom(how, how)
         words = shortened(line) if self.code > 0 else f"{how}: {shortened(line)}"
-        error, place = crash_behind(line, self.log) or (line, "")
+        error, place = crash or (line, "")
         if error.startswith("AssertionError"):
             place = ""  # that is the verdict of the check, and no crash
         # Some checks tell their failures apart by exit codes alone.
