@@ -107,8 +107,8 @@ def is_right(row: Row, summary: dict[str, Any]) -> bool:
 
 
 def causes_of(summary: dict[str, Any]) -> list[str]:
-    """Return the causes of the seeds that were not valid."""
-    return [group["cause"] for group in summary["causes"]]
+    """Return the causes of the seeds that were not valid, without where a node is stuck."""
+    return [group["cause"].partition(" (stuck in ")[0] for group in summary["causes"]]
 
 
 def score(row: Row, options: argparse.Namespace) -> bool:
