@@ -80,12 +80,15 @@ LONG_OUTAGE: Final = Fault("long outage", "kill", ("kill",), 3, outage_s=10.0, t
 PARTITION: Final = Fault("partition", "cut", ("cut",), 3, outage_s=OUTAGE_MIN_S)
 POWER_LOSS: Final = Fault("power loss", "power", ("power",), 5)
 MESSAGE_CRASHES: Final = Fault("crashes at messages", AT_MESSAGE, ("kill", AT_MESSAGE), 4)
+LONG_PAUSE: Final = Fault("long pause", "pause", ("pause",), 0, outage_s=OUTAGE_MIN_S)
+PAUSE_AMONG_PEERS: Final = LONG_PAUSE._replace(turns=2)
+"""That work has begun does not tell which of several workers has it."""
 OF_OWN_SERVICES: Final = (
     Fault("clean stop", "stop", ("stop",), 3, turns=2),
     MESSAGE_CRASHES,
     Fault("kill of one process", "kill-process", ("kill", "kill-process"), 3, turns=2),
     KILL,
-    Fault("long pause", "pause", ("pause",), 0, outage_s=OUTAGE_MIN_S),
+    LONG_PAUSE,
 )
 LOST_REPLIES: Final = Fault("lost replies", AT_MESSAGE, ("kill", AT_MESSAGE), 5)
 OF_DEPENDENCIES: Final = (
@@ -270,6 +273,8 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
             return 1
         if fault in (KILL, IDLE_RESTARTS) and target.name in with_files and not target.role:
             return entry.cost_s / 2  # and these the places of a start
+        if fault == PAUSE_AMONG_PEERS:  # its first turn is mostly enough
+            return entry.outage_s
         if fault in (LONG_OUTAGE, REPLAY):  # they are late enough by their cost
             return entry.cost_s
         # A client learns that its request may be half done, but what a worker leaves half done was

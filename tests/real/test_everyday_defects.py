@@ -34,8 +34,7 @@ def run(store, design, bug, *later, **drawn):
         "jobs",
         system=str(KNOWN / system),
         world="sim",
-        # A pause meets one of two workers within a job in about three of five seeds.
-        seed=2 if design == "stale-lease" else 1,
+        seed=1,
         rate=20.0,
         time_limit_s=60.0,
         nemesis=["episodes"],

@@ -47,7 +47,9 @@ def _faults_of(system: System, service: Target, rules: Rules) -> Iterator[Fault]
     """Yield the faults that a service gets wherever it may be."""
     is_own = service_of(service.scope.nodes[0]) == OWN
     is_cluster = is_own and len(service.scope.nodes) > 1 and not is_application(system)
-    yield from everyday.OF_DEPENDENCIES if service.is_dependency else everyday.OF_OWN_SERVICES
+    has_peers = rules.lists_places and service.is_worker and len(service.scope.nodes) > 1
+    for fault in everyday.OF_DEPENDENCIES if service.is_dependency else everyday.OF_OWN_SERVICES:
+        yield everyday.PAUSE_AMONG_PEERS if has_peers and fault == everyday.LONG_PAUSE else fault
     if is_own:
         yield everyday.BURST
     if service.is_dependency:

@@ -25,7 +25,7 @@ from harness.checkers.run.episode_facts import MESSAGES_TRIED, EpisodeFacts
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
 from harness.list_entries import fault_and_place, target_and_fault
-from harness.scenario import Drawn, Scenario, dump_scenario
+from harness.scenario import WORKLOAD_RULES, Drawn, Scenario, dump_scenario
 from nemesis.episodes.entry_steps import draw_entry
 from nemesis.episodes.everyday import EVERYDAY, is_at_messages
 from nemesis.episodes.steps import check_steps
@@ -434,6 +434,22 @@ def test_entries_end_with_a_wait_for_work_and_strike_busy_and_idle_services():
 
     assert {"await-busy", "hold-writes", "sleep 10000"} <= drawn["relay: long pause"]
     assert {"await-busy", "hold-writes"} <= drawn["db: power loss"]
+
+
+@pytest.mark.parametrize(
+    ("system", "rules", "pauses"),
+    [("two_workers.py", 8, 2), ("two_workers.py", 7, 1), ("shop_system.py", 8, 1)],
+)
+def test_one_of_several_workers_is_paused_twice(system, rules, pauses):
+    """The work that has begun may be that of its peer."""
+    known = Path(__file__).parents[3] / "benchmarks/everyday/known"
+    drawn = Drawn(kind=EVERYDAY, entries=("worker: long pause",))
+    fields = {"system": str(known / system), "nodes": 1, "options": {WORKLOAD_RULES: rules}}
+    run = resolve(Scenario(workload="jobs", nemesis=["episodes"], drawn=drawn, **fields))
+
+    steps = draw_entry(planned_entries(run)[0], "worker-1", 20, Stream("entry", 1))
+
+    assert steps.count("await-busy") == pauses
 
 
 def test_an_entry_that_the_system_lacks_is_refused():
