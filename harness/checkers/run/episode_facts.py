@@ -119,9 +119,11 @@ def _outcomes(value: Mapping[str, Any], struck: Collection[str]) -> list[str]:
         return facts
     if has_struck:
         return [*facts, ENTRIES_DONE]
+    if value.get("messages"):  # its last kinds did not recur, and no kind gets a second turn
+        return [*facts, ENTRIES_MISSED, ENTRIES_DONE, ENTRIES_VOID]
     # A place was seen, so it is there. Only a child may live for no longer than its job.
     may_be_void = not place or (isinstance(place, ChildPlace) and place.moment == IDLE)
-    is_void = may_be_void and not value["nodes"] and not value.get("messages")
+    is_void = may_be_void and not value["nodes"]
     return [*facts, ENTRIES_DONE, ENTRIES_VOID] if is_void else [*facts, ENTRIES_MISSED]
 
 

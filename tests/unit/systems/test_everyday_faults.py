@@ -353,6 +353,21 @@ def test_the_further_kinds_of_message_of_each_service_get_a_seed_of_their_own():
     assert {len(entries) for entries in resumed} == {1}
 
 
+@pytest.mark.parametrize(("faults", "state"), [(["kill"], "tried"), ([], "no effect")])
+def test_an_entry_whose_last_kinds_of_message_do_not_recur_needs_no_further_seed(faults, state):
+    """That seed would find nothing left to try."""
+    checklist = checklist_of(entry := "db: lost replies")
+    first = facts_of(entry, faults=faults, messages=["SET"], messages_left=1)
+    last = facts_of(entry, faults=(), messages=["GET"], messages_left=0)
+
+    for number, facts in enumerate((first, last)):
+        checklist.hand_out(number, [entry])
+        checklist.learn(number, record_of(facts))
+
+    assert checklist.table() == {"db": {"lost replies": state}}
+    assert not checklist.for_next_search()
+
+
 def first_plans(search):
     """Return what seeds get before any of them has ended."""
     plans = []
