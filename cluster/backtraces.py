@@ -105,9 +105,10 @@ def crash_behind(line: str, output: str) -> Crash | None:
 
 def after_caught_error(output: str) -> str:
     """Return the output after the last backtrace, if that has not ended a process; else ``""``."""
-    rows = _rows(output)
-    last = max(_reports(rows), key=lambda report: report.rows.stop, default=None)
-    return "\n".join(rows[last.rows.stop :]) if last and not last.is_uncaught else ""
+    last = max(_reports(_rows(output)), key=lambda report: report.rows.stop, default=None)
+    if not last or last.is_uncaught:
+        return ""
+    return plain_text("\n".join(output.split("\n")[last.rows.stop :]))
 
 
 def _reports_by_row(rows: Sequence[str]) -> dict[int, _Report]:

@@ -16,14 +16,14 @@ from enum import IntEnum
 from itertools import pairwise, takewhile
 from typing import NamedTuple
 
-from cluster.backtraces import Crash, after_caught_error, crash_behind
+from cluster.backtraces import Crash, after_caught_error, crash_behind, is_caught
 from cluster.log_record import LogRecord, plain_text, read_record
 from cluster.random_tokens import without_tokens
 
 MESSAGE_MAX = 240
 """Characters of a line without its particulars."""
 CAUGHT = "; before that it caught "
-"""What joins the last words of a program and the error before them."""
+"""What joins the last line of a program and the error that it has caught before."""
 NODE_EVENT = "Emitted 'error' event "
 """How Node begins the second stack of an error that nobody has listened for."""
 _LINE_MAX, _LINES_MAX = 4000, 5000
@@ -63,6 +63,8 @@ _CRASH = _any_of(
 _GOES_ON = re.compile(r"panicked at .*:\d+:$|^terminate called after throwing")
 """Rust and C++ put the message into the next line."""
 _TRACEBACK = "Traceback (most recent call last):"
+_IGNORED = re.compile(rf"(?m)^Exception ignored .*\n{re.escape(_TRACEBACK)}\s*\n(?:[ \t].*\n)*.*")
+"""Python prints and survives the errors of destructors and exit handlers, often after a crash."""
 _REASONS = re.compile(r"\nCaused by:\n(?:[ \t].*\n)*[ \t]+(?:\d+: )?(?=\S)")
 """Rust lists the reasons below an error. This matches up to the last one, which is their root."""
 _EXCEPTION = re.compile(
@@ -95,7 +97,11 @@ _FRAME = _any_of(
     NODE_EVENT,
 )
 _BANNER = re.compile(r"[\W_]*$|(?:===|---|___|!!!)")
-_ADVICE = re.compile(r"(?i)(?:note|hint|help|usage|detail|context|statement):|try |see |please ")
+_ADVICE = _any_of(
+    r"(?:note|hint|help|usage|detail|context|statement):|try |see |please ",
+    r"\[SQL: |\[parameters: |\(Background on this error ",  # below each error of SQLAlchemy
+    flags=re.IGNORECASE,
+)
 _FAREWELL = _any_of(
     r"(?:\w+ ){0,3}(?:exit(?:ing|ed)?|abort(?:ing|ed)|shut(?:ting)? ?down|terminat(?:ing|ed))\W*",
     r"(?:good)?bye\W*|done\W*|Aborted \(core dumped\)|Node\.js v\S+",
@@ -122,8 +128,9 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
 
     The line is verbatim, but for colours. A message that stands in two lines is joined. Pass the
     output of one start only; for none, the result is ``""``. With `counts_caught`, an error that
-    the program has caught and logged outweighs a sentence after it.
+    the program has caught and logged outweighs the lines after it.
     """
+    output = _without_ignored(output)
     rows = [plain_text(row[:_LINE_MAX]).rstrip() for row in output.splitlines()[-_LINES_MAX:]]
     rows = _REASONS.sub(": ", "\n".join(filter(None, rows))).splitlines()
     lines = _before_the_abort([*_weighed(rows)]) or [_line(row.strip()) for row in rows]
@@ -131,33 +138,40 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
         return crash
     near = [line for line in lines if line.weight > _Weight.FAREWELL][-_NEAR_LINES:] or lines
     best = max(reversed(near), key=lambda line: line.weight, default=_Line("", _Weight.PLAIN))
+    if best.weight <= _Weight.ERROR and not counts_caught and is_caught(best.text, output):
+        # A program that says more than goodbye may have survived the error that it caught.
+        rest = after_caught_error(output)
+        if near[-1].text in rest:
+            return telling_line(rest)
     if best.weight < _Weight.ERROR:
         # With no error above them, indented lines are a list of findings and no backtrace.
         listed = (row.strip() for row in reversed(rows[-_NEAR_LINES:]) if row[0].isspace())
         return next((one for one in listed if one.count(" ") > 1 and is_error(one)), best.text)
-    # A program that goes on to a sentence of its own may have survived the error that it caught.
-    last = near[-1]
-    is_sentence = last.weight <= _Weight.PLAIN and last.text.count(" ") > 1
-    if is_sentence and best.weight == _Weight.ERROR and not counts_caught:
-        rest = after_caught_error(output)
-        if last.text in rest:
-            return telling_line(rest)
     return best.text
 
 
 def failure_told(output: str, *, has_ended: bool = True) -> tuple[str, Crash | None]:
     """Return the telling line, and the crash with which to sign it if there is a backtrace.
 
-    Nothing tells whether an error that was caught just before the last words has caused the exit,
-    and each alone may be the same for two bugs. So the crash then names both. A program that still
-    runs has no last words.
+    The log does not tell whether an error that was caught just before that line has caused the
+    exit, and each of them alone may be the same for two bugs. So the crash then names both. For a
+    program that still runs, only the error counts.
     """
+    output = _without_ignored(output)
     error = telling_line(output, counts_caught=True)
     line = telling_line(output) if has_ended else error
     crash = crash_behind(line, output)
     if not crash and line != error and (caught := crash_behind(error, output)):
         crash = Crash(f"{read_record(line).message}{CAUGHT}{caught.error}", caught.place)
     return line, crash
+
+
+def rough_line(line: str, crash: Crash | None) -> str:
+    """Return the text for the rough signature of what `failure_told` has returned.
+
+    It keeps a caught error, or to accept an exit with `line` alone would accept that error too.
+    """
+    return crash.error if crash and CAUGHT in crash.error else line
 
 
 def is_error(line: str) -> bool:
@@ -193,6 +207,11 @@ def follows_from(message: str, earlier: str) -> bool:
     panic = message.removeprefix("panic: ")
     is_repeated = panic != message and panic in earlier and not earlier.startswith("panic: ")
     return is_repeated or "PoisonError" in message
+
+
+def _without_ignored(output: str) -> str:
+    rest = _IGNORED.sub("", output)
+    return rest if rest.strip() else output
 
 
 def _before_the_abort(lines: list[_Line]) -> list[_Line]:

@@ -291,8 +291,12 @@ class NodeCaller:
         raise Unsuccessful("fail" if definite else "info", f"{reply.code}: {reply.message}")
 
     def _is_impatient(self) -> bool:
-        is_quick = len(self._clients.nodes) > 1 and self.node in self.tried.quick
-        return self._is_reader and not self.is_final and (is_quick or not self._is_timed_reader)
+        if not self._is_reader or self.is_final:
+            return False
+        if not self._is_timed_reader:
+            return True
+        # A node that has never answered quickly may just be slow, and a single one has no stand-in.
+        return self.node in self.tried.quick and len(self._clients.nodes) > 1
 
     def _note_call(self, *, reads: bool, succeeded: bool) -> None:
         tried = self.tried

@@ -63,7 +63,7 @@ class ExitSigner:
 
 
 def _caught_in(crash: Crash | None) -> str:
-    """Return what `crash` says about an error before the last words, if anything."""
+    """Return what `crash` says about an error before the last line, if anything."""
     return "".join(crash.error.partition(CAUGHT)[1:]) if crash else ""
 
 

@@ -17,7 +17,7 @@ import msgspec
 
 from cluster.backtraces import Crash
 from cluster.crash_points import ALL_POINTS, point_phrase
-from cluster.telling_line import signed_message, without_particulars
+from cluster.telling_line import rough_line, signed_message, without_particulars
 from harness.checkers.finding import Finding
 from harness.checkers.invariant_names import CODES, name_of
 from harness.checkers.masked_signatures import reads_as
@@ -100,7 +100,7 @@ def with_place(message: str, place: str) -> str:
 def signed_fields(line: str, crash: Crash | None, nodes: Collection[str]) -> dict[str, Any]:
     """Return the fields that sign a finding with a program's `line`, and the `crash` behind it."""
     error, place = crash or (line, "")
-    fields = {"message": without_particulars(line, nodes)}
+    fields = {"message": without_particulars(rough_line(line, crash), nodes)}
     if (message := signed_message(error, nodes)) != fields["message"]:
         fields["signed_message"] = message
     return {**fields, "signed_place": place} if place else fields

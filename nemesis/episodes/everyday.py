@@ -82,7 +82,7 @@ POWER_LOSS: Final = Fault("power loss", "power", ("power",), 5)
 MESSAGE_CRASHES: Final = Fault("crashes at messages", AT_MESSAGE, ("kill", AT_MESSAGE), 4)
 LONG_PAUSE: Final = Fault("long pause", "pause", ("pause",), 0, outage_s=OUTAGE_MIN_S)
 PAUSE_AMONG_PEERS: Final = LONG_PAUSE._replace(turns=2)
-"""That work has begun does not tell which of several workers has it."""
+"""One of several workers is paused twice, because another may hold the job at the first pause."""
 OF_OWN_SERVICES: Final = (
     Fault("clean stop", "stop", ("stop",), 3, turns=2),
     MESSAGE_CRASHES,

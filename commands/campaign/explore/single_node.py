@@ -16,7 +16,7 @@ from cluster.backtraces import Crash
 from cluster.systems.secrets_around import secrets_of_start
 from cluster.systems.services import variables_for_commands
 from cluster.systems.system import Node, System
-from cluster.telling_line import is_error, signed_message, without_particulars
+from cluster.telling_line import is_error, rough_line, signed_message, without_particulars
 from cluster.worlds.disks.crash_images.image_files import write_image
 from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.disks.recording.operations import Recording
@@ -139,7 +139,8 @@ class SingleNode:
         # What a client sees of a node that exits depends on the moment.
         reasons = [problem, line] if self._host.is_running else [line or problem]
         reasons, nodes = [*filter(None, reasons)], [self._node.name]
-        rough = "; ".join(without_particulars(one, nodes) for one in reasons)
+        roughly = (rough_line(line, crash) if one == line else one for one in reasons)
+        rough = "; ".join(without_particulars(one, nodes) for one in roughly)
         error, place = crash or (line, "")
         errors = (signed_message(error if one == line else one, nodes) for one in reasons)
         symptom = self._symptom(f"{what}: {_with_log(problem, line)}", "; ".join(errors))

@@ -65,8 +65,10 @@ class Checklist:
     goes on from the progress of `earlier` searches.
 
     An entry at messages first gets a few kinds, so that it keeps no other entry waiting, and then a
-    seed of its own for the rest. A list that has all seeds and several `cores` goes first: such an
-    entry gets its seed at once, and other runs only get the cores that the list leaves free.
+    seed of its own for the rest.
+
+    If every seed may take entries and there are several `cores`, the list has priority. An entry at
+    messages then gets its own seed at once, and other runs use only the cores that are left.
     """
 
     def __init__(

@@ -103,10 +103,11 @@ CLUSTER_LIST_LENGTH: Final = 0.8
 """One of so many seeds works at the list of faults, in a cluster with this part of its seconds.
 Most bugs of a cluster need a sequence of faults, which only random episodes have.
 """
-SHORT_LISTED_SEEDS, LATER_ENTRIES_S = 2, 36.0
-"""After so many seeds, the entries of an application may cost so many seconds in any world. The
-first ones find most bugs, and a short run is quick to confirm; later ones save starts and endings.
+SHORT_LISTED_SEEDS: Final = 2
+"""After so many seeds, the entries of an application get `LATER_ENTRIES_S` in any world. The first
+ones find most bugs, and a short run is quick to confirm; later ones save starts and endings.
 """
+LATER_ENTRIES_S: Final = next(one.real_time.seconds for one in KINDS if one.name == EVERYDAY)
 ALL_LEAD_EVERY: Final = 3
 """In one of so many seeds of `EPISODES`, each node leads before the closing crash."""
 

@@ -63,8 +63,9 @@ OVERRUN_S: Final = 5.0
 faults. Those of a cluster build on each other, so they go on as far as the budget allows.
 """
 ENTRIES_SLOWER, BESIDE_EPISODES_SLOWER = 3.0, 1.5
-"""How many times their estimate the entries of a seed may take. What it leaves costs another start
-and ending. They get less where they take real time from the random episodes of a database.
+"""The entries of a seed may take so many times as long as estimated, because an unfinished entry
+needs another seed. The second factor is for a database in real time, whose random episodes need
+that time too.
 """
 FIRST_ENTRIES_SHARE: Final = 0.45
 """The first entries get at most this share of the time, since no ending was measured yet."""

@@ -9,11 +9,11 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
 from cluster.backtraces import Crash
-from cluster.telling_line import follows_from
+from cluster.telling_line import follows_from, is_error
 from cluster.trace import Backtrace, Event, Logged, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import capped, finding
-from harness.checkers.exits import ExitSigner, excused_exits
+from harness.checkers.exits import ExitSigner, excused_exits, message_of
 from harness.checkers.run.rejoin import broken_at
 from harness.checkers.signature import error_and_place, signed_fields
 from harness.checkers.traits import Traits
@@ -42,22 +42,23 @@ class LoggedErrors:
 
     def _findings(self, lines: Sequence[tuple[Logged, _Fields]], run: Run) -> Iterator[_Fields]:
         signer = ExitSigner(run.trace, run.nodes)
-        last_words = {
-            (one.node, one.incarnation): signer.fields(one)
+        endings = {
+            (one.node, one.incarnation): one
             for one in run.trace
             if isinstance(one, Stopped) and one.cause == "error"
         }
+        fatal_errors = {process: signer.fields(one) for process, one in endings.items()}
         excused = excused_exits(run.trace)
         dying: dict[_Process, _Fields] = {}
         previous: dict[_Process, _Fields] = {}
-        for one, own in _completed(lines, last_words):
+        for one, own in _completed(lines, endings):
             process, what = (one.node, one.incarnation), f"{one.node} logged: {one.line}"
             earlier = previous.get(process)
             follows = earlier and follows_from(own["message"], earlier["message"])
             signed = previous[process] = earlier if earlier and follows else own
             # From its fatal error on, all that a process logs is about that error.
-            fatal = last_words.get(process)
-            if fatal and _tells_of(signed, fatal):
+            fatal = fatal_errors.get(process)
+            if fatal and _tells_of(signed, fatal, endings[process], run.nodes):
                 dying[process] = fatal
             if process in dying and process in excused:
                 continue
@@ -88,10 +89,12 @@ def _completed(
         yield one, whole.get(own["message"], own) if is_cut else own
 
 
-def _tells_of(line: _Fields, fatal: _Fields) -> bool:
+def _tells_of(line: _Fields, fatal: _Fields, ending: Stopped, nodes: Collection[str]) -> bool:
     """A logger and the runtime often both print an error, with more or fewer words around it."""
     (error, place), (fatal_error, fatal_place) = error_and_place(line), error_and_place(fatal)
     is_alike = place == fatal_place and (error in fatal_error or fatal_error in error)
-    if place and fatal_place and not is_alike:
+    if place and not (is_alike if fatal_place else is_error(ending.message)):
         return False
-    return line["message"] in fatal["message"] or fatal["message"] in line["message"]
+    # `fatal` may also name an error that was caught earlier, which is a finding of its own.
+    last_line = message_of(ending, nodes)
+    return line["message"] in last_line or last_line in line["message"]

@@ -10,8 +10,8 @@ from msgspec.structs import asdict, replace
 
 from cluster.backtraces import Crash, crash_behind
 from cluster.systems.system import System
-from cluster.telling_line import signed_message, telling_line
-from cluster.trace import Logged, Repaired, Stopped
+from cluster.telling_line import CAUGHT, signed_message, telling_line
+from cluster.trace import Backtrace, ExitExcused, Logged, Repaired, Stopped
 from cluster.worlds.system.log_search import find_matches
 from cluster.worlds.system.node import backtrace_of
 from commands.campaign.explore.program.accepted import Accepted, complete_entries
@@ -261,3 +261,28 @@ def test_an_accepted_cause_stays_accepted_after_an_upgrade(entry):
     assert states_after(("1", ROUGH), ("1", IN_PAY), ("1",), accept=(entry,)) == {
         IN_PAY: "accepted"
     }
+
+
+def test_an_allowed_exit_does_not_hide_the_thread_that_had_died_before_it():
+    """The signature of the exit names that error, but the exit is not about it."""
+    at = {"at_ns": 1, "node": "n1", "incarnation": 1}
+    logged = Logged(**at, line="Exception in thread relay: KeyError: 1", error="KeyError: 1")
+    ending = Stopped(**at, cause="error", exit_code=1, message="INFO lease lost")
+    crash = Crash(f"lease lost{CAUGHT}KeyError: 1", "relay")
+    trace = [logged, backtrace_of(ending, crash), ending, ExitExcused(**at, needed="db")]
+
+    assert signatures_of(judged(trace)) == ["log: no-unexpected-failure (KeyError: N)"]
+
+
+def test_a_survived_crash_does_not_become_the_exit_whose_line_it_contains():
+    """Otherwise the entry for a harmless exit would accept it."""
+    at = {"at_ns": 1, "node": "n1", "incarnation": 1}
+    error = "AssertionError: acked after it was closed"
+    ending = Stopped(**at, cause="error", exit_code=1, message="INFO closed")
+    crash = Backtrace(**at, error=error, place="ack", is_fatal=False)
+
+    found = judged(
+        [crash, Logged(**at, line=error), ending], ["errors: no-unexpected-failure (closed)"]
+    )
+
+    assert signatures_of(found) == [f"log: no-unexpected-failure ({error}, in ack)"]

@@ -4,20 +4,27 @@ import io
 
 import pytest
 
+from cluster.log_record import read_record
 from cluster.systems.last_words import crash_in
 from cluster.systems.log_errors import LOG_ERRORS
 from cluster.telling_line import CAUGHT, failure_told
 from cluster.trace import Stopped
 from cluster.worlds.system.log_search import find_matches
 from cluster.worlds.system.node import backtrace_of
+from commands.campaign.explore.program.workplace import Ending
+from harness.checkers.acceptance import Acceptance
+from harness.checkers.evidence import finding
 from harness.checkers.exits import ExitSigner
-from harness.checkers.signature import error_and_place
+from harness.checkers.finding import Finding
+from harness.checkers.signature import cause_in, error_and_place
 
 RESET = "ConnectionResetError: [Errno 104] Connection reset by peer"
 DIED = "RuntimeError: worker thread died"
 CHILD_FAILED = "subprocess.CalledProcessError: Command 'work' returned non-zero exit status 1."
 DURING = "\nDuring handling of the above exception, another exception occurred:\n\n"
 THREAD = "Exception in thread Thread-1 (relay):\n"
+IN_JAVA = "java.io.IOException: gone\n\tat a.B.c(B.java:1)\n"
+IN_JSON = '{"level":"info","msg":"lease lost"}'
 IN_NODE = "Error: no row\n    at load (/app/a.js:1:1)\n"
 
 
@@ -38,7 +45,8 @@ SURVIVED = {
     "of a thread": THREAD + traceback("_bootstrap_inner", RESET),
     "of a child long ago": traceback("<module>", RESET) + "INFO served\n" * 40,
     "in Node": IN_NODE,
-    "in Java": "ERROR no settings\njava.io.IOException: gone\n\tat a.B.c(B.java:1)\n",
+    "in Java": f"ERROR no settings\n{IN_JAVA}",
+    "as a warning in Java": f"WARN no settings\n{IN_JAVA}",
 }
 
 
@@ -52,22 +60,62 @@ SURVIVED = {
         ("another desk is already running\n", "another desk is already running"),
         ("INFO lease lost, stopping now\n", "INFO lease lost, stopping now"),
         ("WARNING lease lost, stopping now\n", "WARNING lease lost, stopping now"),
+        ("INFO deposed\n", "INFO deposed"),
+        ("drained\nbye\n", "drained"),
+        (f"{IN_JSON}\n", IN_JSON),
     ],
-    ids=["own error", "failed child", "supervisor", "sentence", "info", "warning"],
+    ids=[
+        "own error",
+        "failed child",
+        "supervisor",
+        "plain",
+        "info",
+        "warning",
+        "short",
+        "word",
+        "json",
+    ],
 )
-def test_an_exit_is_explained_by_its_last_words(survived, end, cause):
+def test_an_exit_is_explained_by_what_was_said_at_the_end(survived, end, cause):
     """Otherwise to accept one of these exits would accept them all."""
     line, crash = failure_told(SURVIVED[survived] + end)
 
     assert line == cause
-    assert not crash or crash.error.partition(CAUGHT)[0] in cause
+    assert not crash or crash.error.partition(CAUGHT)[0] == read_record(cause).message
+
+
+def test_a_margin_before_each_line_does_not_hide_that_an_error_was_survived():
+    """Foreman and its kind put the name of the process there."""
+    rows = (traceback("handle", RESET) + "lease lost\n").splitlines()
+
+    assert failure_told("".join(f"web.1 | {row}\n" for row in rows))[0] == "web.1 | lease lost"
+
+
+def test_an_error_is_not_lost_behind_a_warning_of_the_cleanup():
+    """Only a caught error gives way to later lines."""
+    log = f"ERROR the index is corrupt\nWARN cannot flush\n{IN_JAVA}INFO closed the last pool\n"
+
+    assert cause_of(log) == "ERROR the index is corrupt"
 
 
 def signer_of(log, exit_code=1):
     line, crash = failure_told(log)
     fields = {"node": "n1", "incarnation": 1, "at_ns": 0, "cause": "error"}
     ending = Stopped(exit_code=exit_code, message=line, **fields)
-    return ExitSigner([backtrace_of(ending, crash), ending], ["n1"]), ending
+    trace = [backtrace_of(ending, crash), ending] if crash else [ending]
+    return ExitSigner(trace, ["n1"]), ending, trace
+
+
+def found_in(log, exit_code):
+    signer, ending, _ = signer_of(log, exit_code)
+    return Finding.of(
+        finding("errors", "no-unexpected-failure", "", ending, **signer.fields(ending))
+    )
+
+
+def is_accepted(acceptance, log, exit_code):
+    _, ending, trace = signer_of(log, exit_code)
+    return acceptance.accepts_exit(ending, ["n1"], trace)
 
 
 @pytest.mark.parametrize(
@@ -81,13 +129,55 @@ def signer_of(log, exit_code=1):
     ],
     ids=["plain", "info", "json", "blank lines", "abort"],
 )
-def test_caught_errors_before_the_same_last_words_are_different_causes(end, exit_code):
+def test_caught_errors_before_the_same_last_line_are_different_causes(end, exit_code):
     """A program may catch every error at its top, log it, and shut down."""
     bugs = [traceback("ack", RESET), traceback("ack", DIED), traceback("claim", DIED)]
 
     exits = [signer_of(f"{bug}{end}\n", exit_code) for bug in bugs]
 
-    assert len({error_and_place(signer.fields(ending)) for signer, ending in exits}) == len(bugs)
+    assert len({error_and_place(signer.fields(ending)) for signer, ending, _ in exits}) == len(bugs)
+
+
+@pytest.mark.parametrize("exit_code", [1, -6])
+def test_to_accept_an_exit_does_not_accept_it_after_a_caught_error(exit_code):
+    """The entry for the harmless exit reads like a rough signature of the other."""
+    end = "INFO the worker stops now\n"
+    harmless, bug = (found_in(log, exit_code) for log in (end, traceback("ack", DIED) + end))
+    acceptance = Acceptance([cause_in(harmless).words])
+
+    assert not cause_in(harmless).is_shown_by(bug)
+    assert is_accepted(acceptance, end, exit_code)
+    assert not is_accepted(acceptance, traceback("ack", DIED) + end, exit_code)
+
+
+def test_a_check_that_has_caught_an_error_does_not_share_the_rough_signature_of_its_last_line():
+    """An exploration accepts causes by these too."""
+    logs = ("rolled back\n", traceback("check", DIED) + "rolled back\n")
+
+    assert len({Ending(1, log, 1.0).symptom.rough_message for log in logs}) == len(logs)
+
+
+@pytest.mark.parametrize(
+    "end",
+    [
+        "Exception ignored in: <function Pool.__del__ at 0x7f>\n" + traceback("__del__", RESET),
+        "Exception ignored in atexit callback: <function close>\n" + traceback("close", RESET),
+        "[SQL: SELECT 1]\n[parameters: ('failed',)]\n(Background on this error at: https://a.b/e)\n",
+    ],
+    ids=["destructor", "exit handler", "SQLAlchemy"],
+)
+@pytest.mark.parametrize(
+    "log",
+    [
+        traceback("<module>", DIED),
+        traceback("<module>", DIED) + traceback("<module>", CHILD_FAILED),
+        traceback("ack", DIED) + "INFO lease lost\n",
+    ],
+    ids=["crash", "child", "caught"],
+)
+def test_what_python_prints_after_many_an_error_is_not_the_cause(log, end):
+    """It is the same for every bug."""
+    assert failure_told(log + end) == failure_told(log)
 
 
 def test_the_summary_of_unittest_is_no_reason_to_fail():
@@ -99,10 +189,10 @@ def test_the_summary_of_unittest_is_no_reason_to_fail():
     assert cause_of(log) == "AssertionError: 1 != 2"
 
 
-def test_a_finding_quotes_the_last_words_and_the_error_before_them():
+def test_a_finding_quotes_the_last_line_and_the_error_before_it():
     """The reader can tell which of them matters."""
     end = "2026-01-01 10:00:00,123 INFO the worker stops now"
-    signer, ending = signer_of(f"{traceback('ack', 'KeyError: 1')}{end}\n")
+    signer, ending, _ = signer_of(f"{traceback('ack', 'KeyError: 1')}{end}\n")
 
     assert signer.words(ending) == f"{end}; before that it caught KeyError: 1"
 
@@ -138,7 +228,7 @@ def test_an_error_that_was_caught_long_before_the_exit_is_no_part_of_its_cause()
         (traceback("run", "KeyError: 1") + "ERROR Application startup failed\n", "KeyError: 1"),
         (f"{IN_NODE}\nNode.js v22.1.0\nnpm error command failed here\n", "Error: no row"),
         (traceback("<module>", "KeyError: 1") + "removed the lock file\n", "KeyError: 1"),
-        (traceback("main", "KeyError: 1") + "giving up\n", "KeyError: 1"),
+        (traceback("main", "KeyError: 1") + "exiting\n", "KeyError: 1"),
     ],
     ids=["child", "forked child", "failed start", "npm", "cleanup", "farewell"],
 )

@@ -23,7 +23,7 @@ import msgspec
 
 from cluster.ledger import legible
 from cluster.masking.in_force import masked
-from cluster.telling_line import failure_told, signed_message, without_particulars
+from cluster.telling_line import failure_told, rough_line, signed_message, without_particulars
 from cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
 from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.disks.recording import stacks
@@ -68,7 +68,7 @@ class Ending(msgspec.Struct, frozen=True):
         if self.code < 0:
             how = f"ended by signal {-self.code} ({signal.strsignal(-self.code) or 'unknown'})"
         line, crash = failure_told(self.log)
-        if not (rough := without_particulars(line)):
+        if not (rough := without_particulars(rough_line(line, crash))):
             return Symptom(how, how)
         words = shortened(line) if self.code > 0 else f"{how}: {shortened(line)}"
         error, place = crash or (line, "")
