@@ -131,17 +131,15 @@ def measure(
     return {"seconds": took_s, "seeds": len(done), **parts}
 
 
-def prepare(out: Path) -> tuple[Path, Path]:
-    """Return the checkout of `BASE`, and a Python with the packages of both stacks."""
-    base, python = out / BASE, out / "environment" / "bin" / "python"
-    if not base.exists():
-        clone_commit(BASE, base)
+def python_with(requirements: Path, environment: Path) -> Path:
+    """Return the Python of an `environment` that has Reprise's packages and those of a stack."""
+    python = environment / "bin" / "python"
     if not python.exists():
-        subprocess.run([sys.executable, "-m", "venv", python.parents[1]], check=True)
-    needed = (ROOT / "requirements-dev.lock", PROCRASTINATE / "requirements.txt")
+        subprocess.run([sys.executable, "-m", "venv", environment], check=True)
+    needed = (ROOT / "requirements-dev.lock", requirements)
     install = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
     subprocess.run([*install, *(f"--requirement={one}" for one in needed)], check=True)
-    return base, python
+    return python
 
 
 def print_medians(row: str, results: dict[str, list[dict[str, Any]]]) -> None:
@@ -163,7 +161,9 @@ def main() -> None:
     options = parser.parse_args()
     out, only = options.out.resolve(), {*options.only.split(",")}
     out.mkdir(parents=True, exist_ok=True)
-    base, python = prepare(out)
+    if not (base := out / BASE).exists():
+        clone_commit(BASE, base)
+    python = python_with(PROCRASTINATE / "requirements.txt", out / "environment")
     checkouts = {"now": ROOT} if options.alone else {BASE: base, "now": ROOT}
     print(" " * 24, *(f"{name:>8}" for name in checkouts))
     for name in [one for one in STACKS if one in only] or STACKS:
