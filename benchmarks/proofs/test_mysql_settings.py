@@ -14,6 +14,9 @@ import reprise
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems"), pytest.mark.lengthy]
 
+JUDGED_RUNS = 8
+TORN_PAGE = "Assertion failure: buf0dblwr.cc"
+
 
 @pytest.fixture(autouse=True)
 def _needs(require: Callable[[str, str], str]) -> None:
@@ -38,9 +41,11 @@ def test_elements_survive_a_power_loss_if_the_logs_are_synced(
     """One log is not enough: recovery rolls back what the other one does not have.
 
     MySQL can lose only its last commits, and any later sync of InnoDB's log saves them. So one
-    power loss may take nothing, and each setting gets several.
+    power loss may take nothing, and each setting gets several. With any setting, MySQL does not
+    start after a torn page that its doublewrite file lacks. Such a run says nothing about the logs.
     """
-    for seed in range(8):
+    verdicts = []
+    for seed in range(2 * JUDGED_RUNS):
         result = reprise.run(
             "set",
             system=system,
@@ -51,10 +56,13 @@ def test_elements_survive_a_power_loss_if_the_logs_are_synced(
             time_limit_s=2,
         )
         assert result.data["facts"]["power_losses"] == 1
-        if result.valid is not True:
-            break
+        if not any(TORN_PAGE in found["what"] for found in result.findings):
+            verdicts.append(result.valid)
+            if result.valid is not True or len(verdicts) == JUDGED_RUNS:
+                break
 
-    assert result.valid is bool(value), result.findings
+    expected = [True] * JUDGED_RUNS if value else [*verdicts[:-1], False]
+    assert verdicts == expected, result.findings
 
 
 @pytest.mark.parametrize(
