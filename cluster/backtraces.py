@@ -47,8 +47,15 @@ class _Report(NamedTuple):
     rows: range
     error: str
     stack: list[Frame]
-    is_uncaught: bool = True
-    """Whether it has ended its process."""
+    is_from_the_top: bool = True
+    """Whether it has the form of one that ends a process."""
+    may_be_logged: bool = False
+    """Whether it stands below a warning or an error of a logger, and the output goes on."""
+
+    @property
+    def is_uncaught(self) -> bool:
+        """Whether it has surely ended its process."""
+        return self.is_from_the_top and not self.may_be_logged
 
     @property
     def crash(self) -> Crash:
@@ -57,7 +64,7 @@ class _Report(NamedTuple):
     def wrapped_in(self, outer: _Report) -> _Report:
         """Return one report for both. The `outer` frames count if this has none of the user's."""
         rows = range(min(self.rows.start, outer.rows.start), max(self.rows.stop, outer.rows.stop))
-        return _Report(rows, self.error, self.stack + outer.stack, outer.is_uncaught)
+        return _Report(rows, self.error, self.stack + outer.stack, outer.is_from_the_top)
 
 
 def crashes_by_row(output: str) -> dict[int, Crash]:
@@ -68,12 +75,17 @@ def crashes_by_row(output: str) -> dict[int, Crash]:
     return crashes
 
 
-def last_uncaught(output: str) -> str:
-    """Return the last backtrace that has ended a process, if little follows it; else ``""``."""
+def last_uncaught(output: str) -> tuple[str, str]:
+    """Return the last backtrace that may have ended a process, and the output after it.
+
+    If there is none, or much follows it, the first is ``""`` and the second the whole output.
+    """
     rows = _rows(output)
-    ends = [one.rows for one in _reports(rows) if one.is_uncaught]
+    ends = [one.rows for one in _reports(rows) if one.is_from_the_top]
     last = max(ends, key=lambda one: one.stop, default=range(0))
-    return "\n".join(rows[last.start : last.stop]) if last.stop >= len(rows) - _LAST_ROWS else ""
+    if last.stop < len(rows) - _LAST_ROWS:
+        last = range(0)
+    return "\n".join(rows[last.start : last.stop]), "\n".join(rows[last.stop :])
 
 
 def is_caught(line: str, output: str) -> bool:
@@ -184,10 +196,10 @@ def _python(rows: Sequence[str]) -> list[_Report]:
             first = reports[-1].rows.start
             if "Exception in thread " in rows[first]:  # the accident is what ends that thread
                 report = report._replace(rows=range(first, end + 1))
-        # A logger prints a caught error below its own record.
+        # A logger prints a caught error below its own record. But a crash may follow any record.
         heading = rows[report.rows.start - 1] if report.rows.start else ""
-        if read_record(heading).level in ("warning", "error"):
-            report = report._replace(is_uncaught=False)
+        if read_record(heading).level in ("warning", "error") and any(rows[end + 1 :]):
+            report = report._replace(may_be_logged=True)
         reports.append(report)
     return reports
 

@@ -130,7 +130,7 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
     output of one start only; for none, the result is ``""``. With `counts_caught`, an error that
     the program has caught and logged outweighs the lines after it.
     """
-    output = _without_ignored(output)
+    output = without_ignored(output)
     rows = [plain_text(row[:_LINE_MAX]).rstrip() for row in output.splitlines()[-_LINES_MAX:]]
     rows = _REASONS.sub(": ", "\n".join(filter(None, rows))).splitlines()
     lines = _before_the_abort([*_weighed(rows)]) or [_line(row.strip()) for row in rows]
@@ -157,7 +157,7 @@ def failure_told(output: str, *, has_ended: bool = True) -> tuple[str, Crash | N
     exit, and each of them alone may be the same for two bugs. So the crash then names both. For a
     program that still runs, only the error counts.
     """
-    output = _without_ignored(output)
+    output = without_ignored(output)
     error = telling_line(output, counts_caught=True)
     line = telling_line(output) if has_ended else error
     crash = crash_behind(line, output)
@@ -177,6 +177,11 @@ def rough_line(line: str, crash: Crash | None) -> str:
 def is_error(line: str) -> bool:
     """Return whether a telling line is more than the last thing that a program has said."""
     return _line(line).weight >= _Weight.ERROR
+
+
+def is_routine(line: str) -> bool:
+    """Return whether a line is a farewell, or a record of a logger that tells of no trouble."""
+    return _line(line).weight <= _Weight.ROUTINE
 
 
 def is_crash(line: str) -> bool:
@@ -209,7 +214,8 @@ def follows_from(message: str, earlier: str) -> bool:
     return is_repeated or "PoisonError" in message
 
 
-def _without_ignored(output: str) -> str:
+def without_ignored(output: str) -> str:
+    """Return `output` without the errors that Python has ignored, unless they are all of it."""
     rest = _IGNORED.sub("", output)
     return rest if rest.strip() else output
 

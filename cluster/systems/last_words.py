@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.backtraces import crash_behind, is_caught, last_uncaught
-from cluster.telling_line import NODE_EVENT, is_crash, telling_line
+from cluster.telling_line import NODE_EVENT, is_crash, is_routine, telling_line, without_ignored
 
 _REPORTS: Final = (
     r"(?:ERROR|WARNING): (?!Leak)\w+Sanitizer: (?!thread leak)|Sanitizer:DEADLYSIGNAL",
@@ -70,10 +70,14 @@ _BUG: Final = re.compile(
     rf"{_MISTAKE.pattern}|\b(?:Value|NoMethod|ZeroDivision)Error\b|IllegalArgument"
     r"|[Aa]ssertion\b.*\bfailed|runtime error: |(?:closed|nil) channel|index out of bounds"
     r"|on a `None` value|undefined value|PRECONDITION_FAILED|unknown delivery tag"
+    r"|^Fatal Python error: "
 )
 """The same in all languages. Earlier rules knew only `_MISTAKE`."""
 _PLACE: Final = re.compile(r"[\w./-]+\.[a-z]{1,4}(?::| line )\d+")
 """The name of a source file says nothing about an error."""
+_TRACEBACK: Final = "Traceback (most recent call last):"
+_END_OF_MEMBER: Final = re.compile(r"^(\S.*)\n +\+-{4}", re.MULTILINE)
+"""Python draws a line below each error of a group."""
 _NODE_CAUSE: Final = re.compile(r"^ +\[cause\]: (.*)", re.MULTILINE)
 """``fetch`` raises a TypeError, whatever has gone wrong."""
 _BETWEEN_WORDS: Final = re.compile(r"(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])|_")
@@ -84,31 +88,44 @@ def reports_corruption(output: str) -> bool:
     return bool(_REPORT.search(output) or _UNDEFINED.search(_error_in(output)))
 
 
-def crash_in(output: str) -> list[str]:
-    """Return the uncaught error with which the output ends, and then its causes; else nothing."""
-    output = _LEAKS.split(output, maxsplit=1)[0]
+def crash_in(output: str, *, by_signal: bool = False) -> list[str]:
+    """Return the uncaught error with which the output ends, and then its causes; else nothing.
+
+    Of a group of errors, one counts that no outage explains. If the process has ended `by_signal`,
+    no traceback of Python can excuse that.
+    """
+    output = without_ignored(_LEAKS.split(output, maxsplit=1)[0])
     # What it has logged before or after its crash may weigh more.
-    report = last_uncaught(output)
-    error = telling_line(report)
-    if _was_handled(report, error, output):
+    report, later = last_uncaught(output)
+    error, last = telling_line(report), telling_line(later)
+    if not is_crash(last) or is_caught(last, output):
+        last = ""
+    if _TRACEBACK in report:
+        may_be_logged = is_caught(error, output)
+        is_followed = (by_signal and not _BUG.search(error)) or (may_be_logged and last)
+        if is_followed or _was_handled(error, later, may_be_logged=may_be_logged):
+            error = ""
+    if not (error := error or last):
         return []
-    if not error:
-        error = telling_line(output)
-        if not is_crash(error) or is_caught(error, output):
-            return []
+    others = _END_OF_MEMBER.findall(later) if "Exception Group Traceback" in report else []
+    return min((_with_causes(one, output) for one in (error, *others)), key=is_about_outage)
+
+
+def _with_causes(error: str, output: str) -> list[str]:
     root = None if _BUG.search(error) else crash_behind(error, output)
     below = output.rpartition(error)[2] if error in output else ""
     return [error, *([root.error] if root else []), *_NODE_CAUSE.findall(below)]
 
 
-def _was_handled(report: str, error: str, output: str) -> bool:
+def _was_handled(error: str, later: str, *, may_be_logged: bool) -> bool:
     """A script that prints an error which it has caught at its top level looks as if it had
-    crashed. That it has gone on shows only if it later tells of the outage in its own words.
+    crashed. That it has gone on shows only if it later tells of the outage, and not as a routine
+    of its cleanup. Without a logger's record above it, a bug is taken for a crash even then.
     """
-    if not report.startswith("Traceback") or _BUG.search(error):
+    if not may_be_logged and (_BUG.search(error) or _TRACEBACK in later):
         return False
-    later = output.rpartition(error)[2]
-    return "Traceback" not in later and is_about_outage([telling_line(later)])
+    last = telling_line(later)
+    return is_about_outage([last]) and not is_routine(last)
 
 
 def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:

@@ -38,7 +38,7 @@ def gives_up(ending: Stopped, output: str, *, was_struck: bool) -> bool:
         return was_struck
     if ending.exit_code in _TRAPS:
         return False
-    if ending.exit_code and (crash := crash_in(output)):
+    if ending.exit_code and (crash := crash_in(output, by_signal=bool(signal))):
         return is_about_outage(crash, of_child=was_struck)
     return not signal
 

@@ -1,5 +1,8 @@
 """Which ends of a log an outage can explain."""
 
+import subprocess
+import sys
+
 import pytest
 
 from cluster.systems.last_words import blamed_connection, reports_corruption
@@ -130,6 +133,63 @@ def test_a_program_may_give_up_in_its_own_words_or_at_an_error_of_the_outage(out
 def test_an_uncaught_error_that_is_not_about_the_connection_is_no_giving_up(output):
     """That also holds if it follows one that is."""
     assert not is_allowed(output)
+
+
+@pytest.mark.parametrize(
+    "before", ["INFO reconnecting", "WARNING connection lost", "ERROR no reply"]
+)
+@pytest.mark.parametrize(
+    "after",
+    [
+        "",
+        "shutting down",
+        "INFO:root:connection closed",
+        "ERROR:asyncio:Unclosed client session",
+        "worker 3 died",
+        f"Exception ignored in: <function>\n{CAUGHT}AttributeError: no socket",
+        f"Exception ignored in: <function>\n{CAUGHT}ConnectionError",
+    ],
+)
+@pytest.mark.parametrize("error", ["KeyError: 'job'", "RuntimeError: no price"])
+def test_what_is_logged_around_a_crash_does_not_hide_it(before, after, error):
+    """Below a warning, it looks like an error that was caught and logged."""
+    assert not is_allowed(f"{before}\n{UNCAUGHT}{error}\n{after}\n")
+    assert is_allowed(f"{before}\n{UNCAUGHT}ConnectionResetError: 104\n{after}\n")
+
+
+@pytest.mark.parametrize(
+    "end", ["ERROR connection lost, exiting", f"ERROR no reply\n{CAUGHT}ConnectionResetError: 104"]
+)
+def test_a_loop_at_the_top_of_a_script_may_log_a_bug_and_give_up_later(end):
+    """It tells of the outage, so it has gone on."""
+    assert is_allowed(f"ERROR bad job\n{UNCAUGHT}KeyError: 'id'\nINFO job 4 done\n{end}\n")
+
+
+@pytest.mark.parametrize(
+    ("second", "is_of_outage"),
+    [("TimeoutError()", True), ("KeyError('job')", False), ("RuntimeError('no price')", False)],
+)
+def test_each_error_of_a_group_must_be_one_of_the_outage(second, is_of_outage):
+    """Two tasks of a task group can fail at once."""
+    script = f"raise ExceptionGroup('tasks', [ConnectionResetError(), {second}])"
+
+    output = subprocess.run([sys.executable, "-c", script], capture_output=True, check=False).stderr
+
+    assert is_allowed(output.decode()) is is_of_outage
+
+
+@pytest.mark.parametrize(
+    ("before", "end", "exit_code"),
+    [
+        ("", "", -6),
+        ("", "Fatal Python error: could not acquire lock at interpreter shutdown", -6),
+        ("ERROR no reply", "INFO served", -6),
+        ("ERROR no reply", "thread 'main' panicked at src/a.rs:1:1:\nbad offset", 101),
+    ],
+)
+def test_a_traceback_of_the_outage_does_not_excuse_a_later_crash(before, end, exit_code):
+    """Python does not abort at an uncaught error."""
+    assert not is_allowed(f"{before}\n{UNCAUGHT}ConnectionResetError: 104\n{end}\n", exit_code)
 
 
 @pytest.mark.parametrize(
