@@ -22,7 +22,7 @@ import msgspec
 from msgspec.structs import replace
 
 from commands.campaign.bisect.commit_runs import ANSWER_FILE, Question, count_run, end_when_asked
-from commands.campaign.bisect.rules import Runs, is_rate_measured, mark_of
+from commands.campaign.bisect.rules import Runs, mark_of
 from commands.campaign.run.outcome import Finished
 from commands.campaign.subjects.catalogue import subject_of_run
 from commands.campaign.subjects.known_names import known_in
@@ -49,9 +49,9 @@ def run_cluster_commit(request_file: str) -> None:
     os.environ["PYTHONBREAKPOINT"] = "0"  # one that was committed would wait for ever
     runs = _runs(request, partial(_in_todays_harness, request))
     needed = request.clean_needed or 1
-    if mark_of(runs, needed) == "skip" and (runs.error or runs.unknown):
+    if mark_of(runs, needed, request.patience) == "skip" and (runs.error or runs.unknown):
         own = _runs(request, partial(_in_own_harness, request, file.parent))
-        if mark_of(own, needed) != "skip":
+        if mark_of(own, needed, request.patience) != "skip":
             runs = replace(own, by_own_harness=True)
         elif own.error and own.error not in runs.error:
             runs.error = "; ".join(filter(None, [runs.error, f"its own harness: {own.error}"]))
@@ -79,7 +79,7 @@ def _runs(request: ClusterRequest, simulate: _Simulate) -> Runs:
     try:
         if needed is not None:
             run(None)
-        while not (is_rate_measured(runs) if needed is None else mark_of(runs, needed)):
+        while not request.is_answered_by(runs):
             run(runs.total + 1)
         if needed is None and not runs.hits:
             run(None)

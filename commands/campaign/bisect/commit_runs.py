@@ -55,6 +55,14 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     clean_needed: int | None = None
     distinct: Sequence[Cause] = ()
     """The other causes that the bad commit has shown."""
+    patience: float = 1.0
+    """See `Runs.patience`; that of the bad commit."""
+
+    def is_answered_by(self, runs: Runs) -> bool:
+        """Return whether the commit needs no further run."""
+        if self.clean_needed is None:
+            return is_rate_measured(runs)
+        return mark_of(runs, self.clean_needed, self.patience) is not None
 
 
 class Request(Question, frozen=True, kw_only=True):
@@ -85,8 +93,7 @@ def run_commit(request_file: str) -> None:
         with closing(_repeats(request, file.parent)) as repeats:
             for finished in repeats:
                 count_run(runs, finished, request, failed)
-                needed = request.clean_needed
-                if is_rate_measured(runs) if needed is None else mark_of(runs, needed):
+                if request.is_answered_by(runs):
                     break
     except HarnessError as error:
         sys.stderr.write(f"{error}\n")

@@ -53,11 +53,13 @@ class CommitTester(msgspec.Struct, kw_only=True):
         problem = self._check_out(commit, log) or self._build(log)
         runs = Runs(error=problem) if problem else self._runs(clean_needed, log)
         if clean_needed is None:
-            self.request = msgspec.structs.replace(self.request, distinct=runs.other_causes)
+            self.request = msgspec.structs.replace(
+                self.request, distinct=runs.other_causes, patience=runs.patience
+            )
         return TestedCommit(
             commit=commit,
             subject=self.clone.subject(commit),
-            mark=mark_of(runs, clean_needed or 1) or "skip",
+            mark=mark_of(runs, clean_needed or 1, self.request.patience) or "skip",
             runs=runs,
             log=str(log),
         )

@@ -24,7 +24,9 @@ RATE_RUNS_MAX: Final = 60
 """The rate is measured until the cause has shown so often, or for so many runs."""
 _WASTED_MIN: Final = 6
 _WASTED_PER_CLEAN_RUN: Final = 4
-"""A commit is skipped when so many runs, and so many more for each clean one, have told nothing."""
+"""A commit is skipped when so many runs, and so many more for each clean one, have told nothing.
+Both are multiplied by `Runs.patience` of the bad commit.
+"""
 
 
 class Runs(msgspec.Struct, kw_only=True):
@@ -61,6 +63,11 @@ class Runs(msgspec.Struct, kw_only=True):
     def wasted(self) -> int:
         """The number of runs that say nothing about the cause."""
         return self.with_fewer_faults + self.without_rule + self.masked + self.unknown
+
+    @property
+    def patience(self) -> float:
+        """How many runs it has taken for each one that could have shown the cause."""
+        return self.total / (self.hits + self.clean) if self.hits else 1.0
 
     def add_pass(self, lack: Lack | None) -> None:
         """Count a valid run, which is clean only if it lacks no evidence."""
@@ -99,13 +106,16 @@ def similar_cause(cause: Cause, others: Sequence[Cause], distinct: Collection[Ca
     return next((one.words for one in similar), "")
 
 
-def mark_of(runs: Runs, clean_needed: int) -> Mark | None:
-    """Return what a commit is; None while it needs further runs."""
+def mark_of(runs: Runs, clean_needed: int, patience: float = 1.0) -> Mark | None:
+    """Return what a commit is; None while it needs further runs.
+
+    If most runs of the bad commit miss the crash point too, that is no sign of a changed program.
+    """
     if runs.hits:
         return "bad"
     if runs.clean >= clean_needed:
         return "skip" if runs.similar else "good"
-    wasted_max = _WASTED_MIN + _WASTED_PER_CLEAN_RUN * runs.clean
+    wasted_max = patience * (_WASTED_MIN + _WASTED_PER_CLEAN_RUN * runs.clean)
     return "skip" if runs.error or runs.wasted >= wasted_max else None
 
 

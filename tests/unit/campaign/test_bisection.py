@@ -10,6 +10,7 @@ import pytest
 from commands.campaign.bisect import rules
 from commands.campaign.bisect.bisection import bisect
 from commands.campaign.bisect.clone import cloned, commit_range
+from commands.campaign.bisect.commit_runs import Question
 from commands.campaign.bisect.commit_tester import CommitTester
 from commands.campaign.bisect.rules import Runs, mark_of
 from commands.campaign.run.cutting_off import OutOfTime
@@ -101,6 +102,18 @@ def test_commits_that_never_reach_the_crash_point_give_no_certainty(repository):
     assert bisected(repository, "ffBB").confidence is None
 
 
+def test_a_commit_is_not_skipped_for_misses_that_the_bad_commit_has_too():
+    """A reproducer may reach its crash point in only one run of six."""
+    bad = Runs(hits=3, clean=2, with_fewer_faults=25)
+    fields = {"run": "", "cause": Cause("set", "lost"), "root": "", "clean_needed": 5}
+    hasty, patient = Question(**fields), Question(**fields, patience=bad.patience)
+
+    assert hasty.is_answered_by(Runs(with_fewer_faults=6))
+    assert not patient.is_answered_by(Runs(with_fewer_faults=35))
+    assert mark_of(Runs(clean=5, with_fewer_faults=40), 5, bad.patience) == "good"
+    assert mark_of(Runs(with_fewer_faults=36), 5, bad.patience) == "skip"
+
+
 def test_a_cause_that_the_bad_commit_shows_too_is_no_rewording():
     """Nor is one of another checker."""
     ours, older, torn = (Cause("errors", "exit", message=one) for one in ("new", "old", "torn"))
@@ -168,7 +181,8 @@ def test_a_commit_whose_large_file_is_lost_is_skipped(lfs_checkout, tmp_path):
     """Its log has the words of git."""
     shutil.rmtree(tmp_path / "hub/.git/lfs")
     good, bad = commit_range(lfs_checkout, "HEAD~1", "HEAD")
-    unused = dict.fromkeys(["work", "request", "build_folder", "end_s"])
+    unused = dict.fromkeys(["work", "build_folder", "end_s"])
+    unused["request"] = Question(run="", cause=Cause("set", "lost"), root="")
 
     with cloned(lfs_checkout, good, bad) as clone:
         tester = CommitTester(clone=clone, original=lfs_checkout, logs=tmp_path, **unused)
