@@ -30,6 +30,8 @@ _OF_A_SUPERVISOR: Final = re.compile(
     r"|^npm (?:ERR!|error) |ELIFECYCLE|\bgave up: |returned non-zero exit status"
 )
 """Such a line only tells that another process has failed."""
+_BETWEEN_MEMBERS: Final = re.compile(r"^ +\+(?:-\+)?-{4}.*", re.MULTILINE)
+"""Python draws such lines around each error of a group."""
 _LAST_ROWS: Final = 30
 """How far the backtrace of a dead child may be from the line of its supervisor."""
 
@@ -81,11 +83,19 @@ def last_uncaught(output: str) -> tuple[str, str]:
     If there is none, or much follows it, the first is ``""`` and the second the whole output.
     """
     rows = _rows(output)
-    ends = [one.rows for one in _reports(rows) if one.is_from_the_top]
+    ends = [_with_members(one.rows, rows) for one in _reports(rows) if one.is_from_the_top]
     last = max(ends, key=lambda one: one.stop, default=range(0))
     if last.stop < len(rows) - _LAST_ROWS:
         last = range(0)
     return "\n".join(rows[last.start : last.stop]), "\n".join(rows[last.stop :])
+
+
+def members_of(backtrace: str) -> list[str]:
+    """Return the backtrace of each error in the group of errors with which `backtrace` ends."""
+    _, *parts = _BETWEEN_MEMBERS.split(backtrace)
+    if not parts or parts[-1]:
+        return []
+    return [part for part in parts if part.strip() and " sub-exception" not in part]
 
 
 def is_caught(line: str, output: str) -> bool:
@@ -121,6 +131,18 @@ def after_caught_error(output: str) -> str:
     if not last or last.is_uncaught:
         return ""
     return plain_text("\n".join(output.split("\n")[last.rows.stop :]))
+
+
+def _with_members(report: range, rows: Sequence[str]) -> range:
+    """The report of a group of errors ends with its first member."""
+    if not _has_group(report, rows):
+        return report
+    lines = [at for at in range(report.stop, len(rows)) if _BETWEEN_MEMBERS.match(rows[at])]
+    return range(report.start, lines[-1] + 1) if lines else report
+
+
+def _has_group(report: range, rows: Sequence[str]) -> bool:
+    return any("Exception Group Traceback" in rows[at] for at in report)
 
 
 def _reports_by_row(rows: Sequence[str]) -> dict[int, _Report]:
@@ -189,7 +211,10 @@ def _python(rows: Sequence[str]) -> list[_Report]:
         # A handler that fails by accident has a bug of its own, whatever it was handling.
         is_passed_on = "During handling of the above" in above and _raises(rows[at:end])
         if reports and ("was the direct cause of" in above or is_passed_on):
-            report = reports.pop().wrapped_in(report)
+            cause = reports.pop()
+            if cause.is_from_the_top and _has_group(cause.rows, rows):  # it is in that group
+                report = report._replace(is_from_the_top=True)
+            report = cause.wrapped_in(report)
         elif reports and "+-+---" in above:  # the first error of a group
             report = report.wrapped_in(reports.pop())
         elif reports and "During handling of the above" in above:

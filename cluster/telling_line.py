@@ -179,11 +179,6 @@ def is_error(line: str) -> bool:
     return _line(line).weight >= _Weight.ERROR
 
 
-def is_routine(line: str) -> bool:
-    """Return whether a line is a farewell, or a record of a logger that tells of no trouble."""
-    return _line(line).weight <= _Weight.ROUTINE
-
-
 def is_crash(line: str) -> bool:
     """Return whether a telling line has the form in which a runtime ends a program."""
     return _line(line).weight == _Weight.CRASH or bool(_UNCAUGHT.match(line))

@@ -6,8 +6,8 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.backtraces import crash_behind, is_caught, last_uncaught
-from cluster.telling_line import NODE_EVENT, is_crash, is_routine, telling_line, without_ignored
+from cluster.backtraces import crash_behind, is_caught, last_uncaught, members_of
+from cluster.telling_line import NODE_EVENT, is_crash, telling_line, without_ignored
 
 _REPORTS: Final = (
     r"(?:ERROR|WARNING): (?!Leak)\w+Sanitizer: (?!thread leak)|Sanitizer:DEADLYSIGNAL",
@@ -76,8 +76,8 @@ _BUG: Final = re.compile(
 _PLACE: Final = re.compile(r"[\w./-]+\.[a-z]{1,4}(?::| line )\d+")
 """The name of a source file says nothing about an error."""
 _TRACEBACK: Final = "Traceback (most recent call last):"
-_END_OF_MEMBER: Final = re.compile(r"^(\S.*)\n +\+-{4}", re.MULTILINE)
-"""Python draws a line below each error of a group."""
+_CLEANUP: Final = re.compile(r"clos(?:e|ing)|shut(?:ting)? ?down|disconnect", re.IGNORECASE)
+"""A program says this after a crash too."""
 _NODE_CAUSE: Final = re.compile(r"^ +\[cause\]: (.*)", re.MULTILINE)
 """``fetch`` raises a TypeError, whatever has gone wrong."""
 _BETWEEN_WORDS: Final = re.compile(r"(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])|_")
@@ -107,8 +107,10 @@ def crash_in(output: str, *, by_signal: bool = False) -> list[str]:
             error = ""
     if not (error := error or last):
         return []
-    others = _END_OF_MEMBER.findall(later) if "Exception Group Traceback" in report else []
-    return min((_with_causes(one, output) for one in (error, *others)), key=is_about_outage)
+    members = [
+        _with_causes(telling_line(one, counts_caught=True), one) for one in members_of(report)
+    ]
+    return min(members, key=is_about_outage) if members else _with_causes(error, output)
 
 
 def _with_causes(error: str, output: str) -> list[str]:
@@ -119,13 +121,13 @@ def _with_causes(error: str, output: str) -> list[str]:
 
 def _was_handled(error: str, later: str, *, may_be_logged: bool) -> bool:
     """A script that prints an error which it has caught at its top level looks as if it had
-    crashed. That it has gone on shows only if it later tells of the outage, and not as a routine
-    of its cleanup. Without a logger's record above it, a bug is taken for a crash even then.
+    crashed. That it has gone on shows only if it later tells of the outage in its own words.
+    Without a logger's record above it, a bug is taken for a crash even then.
     """
-    if not may_be_logged and (_BUG.search(error) or _TRACEBACK in later):
+    if _TRACEBACK in later or (_BUG.search(error) and not may_be_logged):
         return False
-    last = telling_line(later)
-    return is_about_outage([last]) and not is_routine(last)
+    lines = (telling_line(later), later.strip().rpartition("\n")[2])
+    return is_about_outage([_CLEANUP.sub("", line) for line in lines])
 
 
 def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:

@@ -143,9 +143,11 @@ def test_an_uncaught_error_that_is_not_about_the_connection_is_no_giving_up(outp
     [
         "",
         "shutting down",
+        "connection closed",
         "INFO:root:connection closed",
         "ERROR:asyncio:Unclosed client session",
         "worker 3 died",
+        f"Exception in thread Thread-1 (beat):\n{CAUGHT}ConnectionResetError: 104",
         f"Exception ignored in: <function>\n{CAUGHT}AttributeError: no socket",
         f"Exception ignored in: <function>\n{CAUGHT}ConnectionError",
     ],
@@ -158,24 +160,56 @@ def test_what_is_logged_around_a_crash_does_not_hide_it(before, after, error):
 
 
 @pytest.mark.parametrize(
-    "end", ["ERROR connection lost, exiting", f"ERROR no reply\n{CAUGHT}ConnectionResetError: 104"]
+    "end",
+    [
+        "ERROR connection lost, exiting",
+        "ERROR connection lost, exiting with code 1",
+        "INFO Redis is down, giving up",
+        f"ERROR no reply\n{UNCAUGHT}ConnectionResetError: 104",
+    ],
 )
 def test_a_loop_at_the_top_of_a_script_may_log_a_bug_and_give_up_later(end):
     """It tells of the outage, so it has gone on."""
     assert is_allowed(f"ERROR bad job\n{UNCAUGHT}KeyError: 'id'\nINFO job 4 done\n{end}\n")
 
 
+GROUP = """
+import logging, sys
+
+def raised(error, cause=None):
+    try:
+        raise error from (cause and raised(cause))
+    except Exception as caught:
+        return caught
+
+logging.warning("slow job")
+raise ExceptionGroup("tasks", [*map(eval, sys.argv[1:])])
+"""
+
+
+@pytest.mark.parametrize("is_first", [True, False])
 @pytest.mark.parametrize(
-    ("second", "is_of_outage"),
-    [("TimeoutError()", True), ("KeyError('job')", False), ("RuntimeError('no price')", False)],
+    ("member", "is_of_outage"),
+    [
+        ("TimeoutError()", True),
+        ("raised(OSError('connection lost\\n(Background on this error at: a.b/c)'))", True),
+        ("raised(RuntimeError('stop'), TimeoutError())", True),
+        ("raised(ExceptionGroup('more', [TimeoutError()]))", True),
+        ("KeyError('job')", False),
+        ("raised(RuntimeError('no price' + 40 * '\\n  for an item'))", False),
+        ("raised(RuntimeError('bad job'), KeyError('job'))", False),
+        ("raised(ExceptionGroup('more', [TimeoutError(), KeyError('job')]))", False),
+    ],
 )
-def test_each_error_of_a_group_must_be_one_of_the_outage(second, is_of_outage):
+def test_each_error_of_a_group_must_be_one_of_the_outage(member, is_of_outage, is_first):
     """Two tasks of a task group can fail at once."""
-    script = f"raise ExceptionGroup('tasks', [ConnectionResetError(), {second}])"
+    members = [member, "raised(ConnectionResetError())"][:: 1 if is_first else -1]
+    command = [sys.executable, "-c", GROUP, *members]
 
-    output = subprocess.run([sys.executable, "-c", script], capture_output=True, check=False).stderr
+    output = subprocess.run(command, capture_output=True, text=True, check=False).stderr
 
-    assert is_allowed(output.decode()) is is_of_outage
+    assert "(2 sub-exceptions)" in output
+    assert is_allowed(output) is is_of_outage
 
 
 @pytest.mark.parametrize(
