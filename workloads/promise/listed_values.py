@@ -19,22 +19,34 @@ def listed_places(action: Action[Any]) -> tuple[int, ...]:
 
 
 class StalledValues:
-    """The values whose last call got no answer, until they get one in the ending."""
+    """The values whose last call got no answer, until they get one in the ending.
+
+    Only nodes count that have answered the write before: a follower may refuse every value.
+    """
 
     def __init__(self) -> None:
         self._watched: set[tuple[str, int, Any]] = set()
+        self._serving: set[tuple[str, str]] = set()
         self._stalled: dict[tuple[str, int, Any], Any] = {}
 
     def see(
-        self, action: Action[Any], args: Sequence[Any], *, is_answered: bool, is_final: bool
+        self,
+        action: Action[Any],
+        args: Sequence[Any],
+        node: str,
+        *,
+        is_answered: bool,
+        is_final: bool,
     ) -> None:
-        """Take the outcome of the next call."""
+        """Take the outcome of the next call, which was made at `node`."""
+        if is_answered:
+            self._serving.add((action.name, node))
         for place in listed_places(action):
             key = (action.name, place, frozen(args[place]))
             if is_answered:
                 self._stalled.pop(key, None)
                 (self._watched.discard if is_final else self._watched.add)(key)
-            elif key in self._watched:
+            elif key in self._watched and (action.name, node) in self._serving:
                 self._stalled[key] = args[place]
 
     def of(self, name: str) -> list[tuple[int, Any]]:

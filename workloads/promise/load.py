@@ -211,7 +211,9 @@ class Load:
     ) -> None:
         self.answers[action.name] += is_answered
         if self._retries:
-            self.stalled.see(action, args, is_answered=is_answered, is_final=caller.is_final)
+            self.stalled.see(
+                action, args, caller.node, is_answered=is_answered, is_final=caller.is_final
+            )
 
     def _follow(self, call: Call[Any], invoked: Operation, caller: NodeCaller) -> None:
         if self.backlog in signals_of(caller.world).backlogs:

@@ -76,11 +76,15 @@ class _Account:
     def stopped_values(self) -> Iterator[tuple[int, Operation]]:
         """Yield the place and the last failure of each listed value that has worked under load,
         and got no answer in the ending.
+
+        A node that answers this write for no value, such as a follower, says nothing about one.
         """
+        serving = {one.node for one in self.final if is_answer(one)}
+        ended = [one for one in self.final if one.type != "invoke" and one.node in serving]
         for place in self.kind.listed:
             worked = _by_argument((one for one in self.under_load if one.type == "ok"), place)
             answered = _by_argument(filter(is_answer, self.final), place)
-            failed = _by_argument((one for one in self.final if one.type != "invoke"), place)
+            failed = _by_argument(ended, place)
             for value, last in failed.items():
                 if value in worked and value not in answered:
                     yield place, last

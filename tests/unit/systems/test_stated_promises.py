@@ -340,6 +340,27 @@ def test_a_listed_value_that_fails_to_the_end_forbids_a_pass(run, stuck_s, refus
         assert "being changed" in result.evidence[0]["what"]
 
 
+@pytest.mark.parametrize(("stuck", "valid"), [(None, True), (2, "unknown")])
+def test_a_followers_refusal_says_nothing_about_a_listed_value(run, stuck, valid):
+    """The ending has no time to take every value to the leader."""
+
+    class Locks(Data):
+        def increment(self, amount):
+            if amount == stuck and self.now_ns / 1e9 > LOAD_S / 2:
+                raise Fail("being changed")
+            return super().increment(amount)
+
+    body = """
+    increment = operation(range(1, 13), weight=5)
+    count = read()
+    @always(count)
+    def is_counted(self, count):
+        assert count >= 0
+"""
+
+    assert results(run(body, Store("honest", Locks, "replicas"))).valid == valid
+
+
 def test_one_good_answer_among_stale_ones_is_not_enough():
     """One of two caches is empty for ever."""
 
