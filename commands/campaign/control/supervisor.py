@@ -76,7 +76,8 @@ def _run(arguments: list[str]) -> int:
     """Return the exit code of ``reprise`` when all of its processes have ended."""
     adopt_orphans()
     process = subprocess.Popen(
-        [sys.executable, "-P", "-c", _REPRISE, *arguments],
+        # After a fatal signal, the stack is all that is left of the container.
+        [sys.executable, "-P", "-X", "faulthandler", "-c", _REPRISE, *arguments],
         stdin=subprocess.DEVNULL,
         start_new_session=True,
     )
