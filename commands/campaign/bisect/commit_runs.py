@@ -55,14 +55,14 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     clean_needed: int | None = None
     distinct: Sequence[Cause] = ()
     """The other causes that the bad commit has shown."""
-    patience: float = 1.0
-    """See `Runs.patience`; that of the bad commit."""
+    runs_per_useful_run: float = 1.0
+    """See `Runs.runs_per_useful_run`; that of the bad commit."""
 
     def is_answered_by(self, runs: Runs) -> bool:
         """Return whether the commit needs no further run."""
         if self.clean_needed is None:
             return is_rate_measured(runs)
-        return mark_of(runs, self.clean_needed, self.patience) is not None
+        return mark_of(runs, self.clean_needed, self.runs_per_useful_run) is not None
 
 
 class Request(Question, frozen=True, kw_only=True):

@@ -54,12 +54,14 @@ class CommitTester(msgspec.Struct, kw_only=True):
         runs = Runs(error=problem) if problem else self._runs(clean_needed, log)
         if clean_needed is None:
             self.request = msgspec.structs.replace(
-                self.request, distinct=runs.other_causes, patience=runs.patience
+                self.request,
+                distinct=runs.other_causes,
+                runs_per_useful_run=runs.runs_per_useful_run,
             )
         return TestedCommit(
             commit=commit,
             subject=self.clone.subject(commit),
-            mark=mark_of(runs, clean_needed or 1, self.request.patience) or "skip",
+            mark=mark_of(runs, clean_needed or 1, self.request.runs_per_useful_run) or "skip",
             runs=runs,
             log=str(log),
         )

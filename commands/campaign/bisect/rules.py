@@ -25,7 +25,7 @@ RATE_RUNS_MAX: Final = 60
 _WASTED_MIN: Final = 6
 _WASTED_PER_CLEAN_RUN: Final = 4
 """A commit is skipped when so many runs, and so many more for each clean one, have told nothing.
-Both are multiplied by `Runs.patience` of the bad commit.
+Both are multiplied by `Runs.runs_per_useful_run` of the bad commit.
 """
 
 
@@ -65,8 +65,8 @@ class Runs(msgspec.Struct, kw_only=True):
         return self.with_fewer_faults + self.without_rule + self.masked + self.unknown
 
     @property
-    def patience(self) -> float:
-        """How many runs it has taken for each one that could have shown the cause."""
+    def runs_per_useful_run(self) -> float:
+        """The ratio of all runs to those that could have shown the cause."""
         return self.total / (self.hits + self.clean) if self.hits else 1.0
 
     def add_pass(self, lack: Lack | None) -> None:
@@ -106,7 +106,7 @@ def similar_cause(cause: Cause, others: Sequence[Cause], distinct: Collection[Ca
     return next((one.words for one in similar), "")
 
 
-def mark_of(runs: Runs, clean_needed: int, patience: float = 1.0) -> Mark | None:
+def mark_of(runs: Runs, clean_needed: int, runs_per_useful_run: float = 1.0) -> Mark | None:
     """Return what a commit is; None while it needs further runs.
 
     If most runs of the bad commit miss the crash point too, that is no sign of a changed program.
@@ -115,7 +115,7 @@ def mark_of(runs: Runs, clean_needed: int, patience: float = 1.0) -> Mark | None
         return "bad"
     if runs.clean >= clean_needed:
         return "skip" if runs.similar else "good"
-    wasted_max = patience * (_WASTED_MIN + _WASTED_PER_CLEAN_RUN * runs.clean)
+    wasted_max = runs_per_useful_run * (_WASTED_MIN + _WASTED_PER_CLEAN_RUN * runs.clean)
     return "skip" if runs.error or runs.wasted >= wasted_max else None
 
 

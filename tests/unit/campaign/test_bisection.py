@@ -5,6 +5,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from commands.campaign.bisect import rules
@@ -106,12 +107,33 @@ def test_a_commit_is_not_skipped_for_misses_that_the_bad_commit_has_too():
     """A reproducer may reach its crash point in only one run of six."""
     bad = Runs(hits=3, clean=2, with_fewer_faults=25)
     fields = {"run": "", "cause": Cause("set", "lost"), "root": "", "clean_needed": 5}
-    hasty, patient = Question(**fields), Question(**fields, patience=bad.patience)
+    ratio = bad.runs_per_useful_run
+    question = Question(**fields, runs_per_useful_run=ratio)
 
-    assert hasty.is_answered_by(Runs(with_fewer_faults=6))
-    assert not patient.is_answered_by(Runs(with_fewer_faults=35))
-    assert mark_of(Runs(clean=5, with_fewer_faults=40), 5, bad.patience) == "good"
-    assert mark_of(Runs(with_fewer_faults=36), 5, bad.patience) == "skip"
+    assert Question(**fields).is_answered_by(Runs(with_fewer_faults=6))
+    assert not question.is_answered_by(Runs(with_fewer_faults=35))
+    assert mark_of(Runs(clean=5, with_fewer_faults=40), 5, ratio) == "good"
+    assert mark_of(Runs(with_fewer_faults=36), 5, ratio) == "skip"
+
+
+def test_the_runs_of_later_commits_know_how_often_the_bad_commit_has_missed(repository, tmp_path):
+    """They are made in another process, which gets only the question."""
+    good, bad = commit_range(repository, "HEAD~1", "HEAD")
+    questions = []
+
+    class Tester(CommitTester):
+        def _ask(self, work, request, log):
+            questions.append(request)
+            return msgspec.json.encode(Runs(hits=3, clean=2, with_fewer_faults=25)), 0
+
+    request = Question(run="", cause=Cause("set", "lost"), root="")
+    places = {"original": repository, "build_folder": tmp_path, "logs": tmp_path}
+    with cloned(repository, good, bad) as clone:
+        tester = Tester(clone=clone, work=None, request=request, end_s=0, **places)
+        tester.test(bad, None)
+        tester.test(good, 5)
+
+    assert [one.runs_per_useful_run for one in questions] == [1, 6]
 
 
 def test_a_cause_that_the_bad_commit_shows_too_is_no_rewording():
