@@ -15,6 +15,9 @@ from cluster import frames
 from cluster.frames import Frame, place_among
 from cluster.log_record import plain_text, read_record
 
+TRACEBACK: Final = "Traceback (most recent call last):"
+CAUGHT_AT_TOP: Final = "Caught: "
+"""What `cluster.caught_at_top` puts before a traceback that only looks like a crash."""
 _LINE_MAX: Final = 4000
 _MESSAGE_ROWS_MAX: Final = 20
 """How far the frames may be from the first line of their error."""
@@ -83,10 +86,15 @@ def last_uncaught(output: str) -> tuple[str, str]:
     If there is none, or much follows it, the first is ``""`` and the second the whole output.
     """
     rows = _rows(output)
-    ends = [_with_members(one.rows, rows) for one in _reports(rows) if one.is_from_the_top]
+    reports = _reports(rows)
+    # Threads and children may outlive a crash, and print long backtraces of their own.
+    in_backtraces = {at for one in reports for at in _with_members(one.rows, rows)}
+    others = [at for at in range(len(rows)) if at not in in_backtraces]
+    first_near = others[-_LAST_ROWS - 1] + 1 if len(others) > _LAST_ROWS else 0
+    near = [one for one in reports if one.is_from_the_top and one.rows.stop >= first_near]
+    own = [one for one in near if not _is_of_child(one)] or near
+    ends = [_with_members(one.rows, rows) for one in own]
     last = max(ends, key=lambda one: one.stop, default=range(0))
-    if last.stop < len(rows) - _LAST_ROWS:
-        last = range(0)
     return "\n".join(rows[last.start : last.stop]), "\n".join(rows[last.stop :])
 
 
@@ -134,11 +142,16 @@ def after_caught_error(output: str) -> str:
 
 
 def _with_members(report: range, rows: Sequence[str]) -> range:
-    """The report of a group of errors ends with its first member."""
+    """Extend the rows of a `report` over all errors of its group; they cover only the first."""
     if not _has_group(report, rows):
         return report
     lines = [at for at in range(report.stop, len(rows)) if _BETWEEN_MEMBERS.match(rows[at])]
     return range(report.start, lines[-1] + 1) if lines else report
+
+
+def _is_of_child(report: _Report) -> bool:
+    """Return whether it is that of a process of `multiprocessing`."""
+    return bool(report.stack) and report.stack[-1].function == "_bootstrap"
 
 
 def _has_group(report: range, rows: Sequence[str]) -> bool:
@@ -165,7 +178,7 @@ def _rows(output: str) -> list[str]:
 
 def _reports(rows: Sequence[str]) -> list[_Report]:
     """Of two that share a row, the later one counts."""
-    readers = (_java_and_node, _python, _go, _rust, _sanitizers, _c_asserts)
+    readers = (_node_values, _java_and_node, _python, _go, _rust, _sanitizers, _c_asserts)
     return [report for read in readers for report in read(rows)]
 
 
@@ -196,7 +209,7 @@ _PYTHON_FRAME: Final = re.compile(r'\s+File "(.*)", line \d+, in (\S+)')
 def _python(rows: Sequence[str]) -> list[_Report]:
     reports: list[_Report] = []
     for at, row in enumerate(rows):
-        if not row.endswith("Traceback (most recent call last):"):
+        if not row.endswith(TRACEBACK):
             continue
         if (end := _end(rows, at + 1, _INDENTED)) == len(rows):
             break
@@ -231,6 +244,8 @@ def _python(rows: Sequence[str]) -> list[_Report]:
 
 def _is_from_the_top(traceback: Sequence[str]) -> bool:
     """A traceback begins in the function that has caught its error, or where its process began."""
+    if traceback[0].startswith(CAUGHT_AT_TOP):
+        return False
     outermost = next(filter(None, map(_PYTHON_FRAME.match, traceback)), None)
     return not outermost or outermost[2] in ("<module>", "_run_module_as_main", "_bootstrap")
 
@@ -299,6 +314,19 @@ def _java_and_node(rows: Sequence[str]) -> list[_Report]:
             report = report.wrapped_in(reports.pop())
         reports.append(report)
     return reports
+
+
+_CARET: Final = re.compile(r"\s*\^+$")
+
+
+def _node_values(rows: Sequence[str]) -> Iterator[_Report]:
+    """Node can end at any thrown value. It prints that below the line of source and a caret."""
+    thrown = None
+    for at, row in enumerate(rows):
+        if _CARET.match(row):
+            thrown = next((below for below in range(at + 1, len(rows)) if rows[below]), None)
+        elif thrown and row.startswith("Node.js v"):
+            yield _Report(range(thrown, thrown + 1), rows[thrown], [])
 
 
 _SANITIZER: Final = re.compile(

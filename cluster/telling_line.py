@@ -16,7 +16,7 @@ from enum import IntEnum
 from itertools import pairwise, takewhile
 from typing import NamedTuple
 
-from cluster.backtraces import Crash, after_caught_error, crash_behind, is_caught
+from cluster.backtraces import TRACEBACK, Crash, after_caught_error, crash_behind, is_caught
 from cluster.log_record import LogRecord, plain_text, read_record
 from cluster.random_tokens import without_tokens
 
@@ -62,8 +62,7 @@ _CRASH = _any_of(
 )
 _GOES_ON = re.compile(r"panicked at .*:\d+:$|^terminate called after throwing")
 """Rust and C++ put the message into the next line."""
-_TRACEBACK = "Traceback (most recent call last):"
-_IGNORED = re.compile(rf"(?m)^Exception ignored .*\n{re.escape(_TRACEBACK)}\s*\n(?:[ \t].*\n)*.*")
+_IGNORED = re.compile(rf"(?m)^Exception ignored .*\n{re.escape(TRACEBACK)}\s*\n(?:[ \t].*\n)*.*")
 """Python prints and survives the errors of destructors and exit handlers, often after a crash."""
 _REASONS = re.compile(r"\nCaused by:\n(?:[ \t].*\n)*[ \t]+(?:\d+: )?(?=\S)")
 """Rust lists the reasons below an error. This matches up to the last one, which is their root."""
@@ -240,7 +239,7 @@ def _weighed(rows: Sequence[str]) -> Iterator[_Line]:
     of_exceptions = _Weight.ERROR
     for row, following in zip(rows, [*rows[1:], ""], strict=False):
         text = row.strip()
-        if text.endswith(_TRACEBACK):
+        if text.endswith(TRACEBACK):
             in_traceback, statement = True, ""
         elif in_traceback and row[0].isspace():
             statement = text if text.strip("^~") else statement

@@ -4,10 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
-from cluster.backtraces import crash_behind, is_caught, last_uncaught, members_of
-from cluster.telling_line import NODE_EVENT, is_crash, telling_line, without_ignored
+from cluster.backtraces import TRACEBACK, Crash, crash_behind, is_caught, last_uncaught, members_of
+from cluster.telling_line import (
+    NODE_EVENT,
+    failure_told,
+    is_crash,
+    telling_line,
+    without_ignored,
+)
 
 _REPORTS: Final = (
     r"(?:ERROR|WARNING): (?!Leak)\w+Sanitizer: (?!thread leak)|Sanitizer:DEADLYSIGNAL",
@@ -75,12 +81,22 @@ _BUG: Final = re.compile(
 """The same in all languages. Earlier rules knew only `_MISTAKE`."""
 _PLACE: Final = re.compile(r"[\w./-]+\.[a-z]{1,4}(?::| line )\d+")
 """The name of a source file says nothing about an error."""
-_TRACEBACK: Final = "Traceback (most recent call last):"
-_CLEANUP: Final = re.compile(r"clos(?:e|ing)|shut(?:ting)? ?down|disconnect", re.IGNORECASE)
-"""A program says this after a crash too."""
+_UNRETRIEVED: Final = re.compile(
+    r".*Future exception was never retrieved\nfuture: .*\n\S+(?:: .*)?$", re.MULTILINE
+)
+"""asyncio logs the errors of abandoned futures, often after a crash. They have ended nothing."""
 _NODE_CAUSE: Final = re.compile(r"^ +\[cause\]: (.*)", re.MULTILINE)
 """``fetch`` raises a TypeError, whatever has gone wrong."""
 _BETWEEN_WORDS: Final = re.compile(r"(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])|_")
+
+
+class Uncaught(NamedTuple):
+    """`errors` begins with an uncaught error and goes on with its causes. `output` shows it."""
+
+    errors: list[str]
+    output: str
+    may_abort: bool
+    """Whether it can end a process with a signal. A traceback of Python cannot."""
 
 
 def reports_corruption(output: str) -> bool:
@@ -88,46 +104,49 @@ def reports_corruption(output: str) -> bool:
     return bool(_REPORT.search(output) or _UNDEFINED.search(_error_in(output)))
 
 
-def crash_in(output: str, *, by_signal: bool = False) -> list[str]:
-    """Return the uncaught error with which the output ends, and then its causes; else nothing.
+def uncaught_in(output: str) -> list[Uncaught]:
+    """Return the uncaught errors that may have ended a process.
 
-    Of a group of errors, one counts that no outage explains. If the process has ended `by_signal`,
-    no traceback of Python can excuse that.
+    There can be several: those of a group, and one that follows a backtrace. Other lines after
+    a crash do not count, because threads and exit handlers can log anything then.
     """
-    output = without_ignored(_LEAKS.split(output, maxsplit=1)[0])
-    # What it has logged before or after its crash may weigh more.
-    report, later = last_uncaught(output)
-    error, last = telling_line(report), telling_line(later)
-    if not is_crash(last) or is_caught(last, output):
-        last = ""
-    if _TRACEBACK in report:
-        may_be_logged = is_caught(error, output)
-        is_followed = (by_signal and not _BUG.search(error)) or (may_be_logged and last)
-        if is_followed or _was_handled(error, later, may_be_logged=may_be_logged):
-            error = ""
-    if not (error := error or last):
-        return []
-    members = [
-        _with_causes(telling_line(one, counts_caught=True), one) for one in members_of(report)
-    ]
-    return min(members, key=is_about_outage) if members else _with_causes(error, output)
+    output = without_ignored(_without_leaks(output))
+    backtrace, later = last_uncaught(output)
+    found = _errors_of(backtrace, output) if backtrace else []
+    last = telling_line(_UNRETRIEVED.sub("", later) if found else later)
+    if is_crash(last) and not is_caught(last, output):
+        found.append(Uncaught(_with_causes(last, output), later, may_abort=True))
+    return found
+
+
+def failure_after_outage(output: str, *, of_child: bool) -> tuple[str, Crash | None]:
+    """Return the telling line and the crash with which to sign an exit after an outage.
+
+    An uncaught error of the program's own counts, even if errors of the connection follow it.
+    Otherwise, to accept those would accept the bug too.
+    """
+    line, crash = failure_told(output)
+    for one in uncaught_in(output):
+        if not is_about_outage(one.errors, of_child=of_child):
+            is_named = (crash.error if crash else line) in one.errors
+            return (line, crash) if is_named else failure_told(one.output)
+    return line, crash
+
+
+def _errors_of(backtrace: str, output: str) -> list[Uncaught]:
+    """Return the error of `backtrace`, or each error of its group."""
+    if members := members_of(backtrace):
+        errors = {one: _with_causes(telling_line(one, counts_caught=True), one) for one in members}
+    else:
+        errors = {backtrace: _with_causes(telling_line(backtrace), output)}
+    may_abort = TRACEBACK not in backtrace
+    return [Uncaught(causes, part, may_abort) for part, causes in errors.items()]
 
 
 def _with_causes(error: str, output: str) -> list[str]:
     root = None if _BUG.search(error) else crash_behind(error, output)
     below = output.rpartition(error)[2] if error in output else ""
     return [error, *([root.error] if root else []), *_NODE_CAUSE.findall(below)]
-
-
-def _was_handled(error: str, later: str, *, may_be_logged: bool) -> bool:
-    """A script that prints an error which it has caught at its top level looks as if it had
-    crashed. That it has gone on shows only if it later tells of the outage in its own words.
-    Without a logger's record above it, a bug is taken for a crash even then.
-    """
-    if _TRACEBACK in later or (_BUG.search(error) and not may_be_logged):
-        return False
-    lines = (telling_line(later), later.strip().rpartition("\n")[2])
-    return is_about_outage([_CLEANUP.sub("", line) for line in lines])
 
 
 def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:
@@ -149,5 +168,9 @@ def blamed_connection(output: str) -> bool:
 
 
 def _error_in(output: str) -> str:
+    return telling_line(_without_leaks(output), counts_caught=True)
+
+
+def _without_leaks(output: str) -> str:
     """Leaks are looked for after the program has chosen to end."""
-    return telling_line(_LEAKS.split(output, maxsplit=1)[0], counts_caught=True)
+    return _LEAKS.split(output, maxsplit=1)[0]

@@ -44,7 +44,7 @@ def test_only_the_child_of_the_program_under_its_wrappers_is_killed(world, tmp_p
     assert on_hosts(world, tmp_path, require, kill_twice) == ("python", [], True)
 
 
-async def exit_after_kill(hosts, delay_s):
+async def exit_after_kill(hosts, delay_s, may_excuse=lambda *_, was_struck: was_struck):
     class Follower(System):
         def command(self, node):
             code = f"import os, time; time.sleep(os.wait() and {delay_s} if os.fork() else 60)"
@@ -57,9 +57,7 @@ async def exit_after_kill(hosts, delay_s):
             return True
 
     world = SimulatedWorld(Follower(), ["n1"], hosts=hosts, folder=Path(RUN), name="sim")
-    world.exit_rules = SimpleNamespace(
-        needs={}, asks_why=True, may_excuse=lambda *_, was_struck: was_struck
-    )
+    world.exit_rules = SimpleNamespace(needs={}, asks_why=True, may_excuse=may_excuse)
 
     async def main():
         await world.up()
@@ -77,3 +75,14 @@ async def exit_after_kill(hosts, delay_s):
 def test_the_main_process_may_exit_after_the_kill_however_slowly(delay_s):
     """It is started again, and the kill is no fault that lasts."""
     assert simulated(exit_after_kill, delay_s) == (1, 2, [])
+
+
+async def error_at_an_exit(hosts):
+    with pytest.raises(ZeroDivisionError):
+        await exit_after_kill(hosts, 1, may_excuse=lambda *_, was_struck: was_struck / 0)
+    return "raised"
+
+
+def test_an_error_in_the_handling_of_an_exit_ends_the_run():
+    """Otherwise the exit would be missing from a run that passes."""
+    assert simulated(error_at_an_exit) == "raised"

@@ -33,6 +33,29 @@ assert cursor.fetchone() == (1,)
 print("locked")
 time.sleep(600)
 """
+ASKER = """
+import logging, socket, sys, threading, time, traceback
+
+def work():
+    while True:
+        try:
+            socket.create_connection((sys.argv[1], 6379), 1).close()
+        except OSError as error:
+            return error
+        time.sleep(0.1)
+
+"""
+SURVIVES = """
+try:
+    open("settings.ini")
+except OSError:
+    traceback.print_exc()
+sys.exit(str(work()))
+"""
+CRASHES = """
+threading.Thread(target=lambda: logging.error("no heartbeat: %s", work())).start()
+raise RuntimeError("no price")
+"""
 ASKS = "redis-cli -h {db-1} ping"
 WORKS = "while timeout 0.3 redis-cli -h {db-1} set key $(printf %0600d 1); do sleep 0.1; done"
 
@@ -178,6 +201,24 @@ def test_earlier_rules_excuse_a_late_exit_only_at_a_connection_that_the_outage_b
 
     assert result.valid is is_excused
     assert result.facts.get("exits_during_outages", 0) == is_excused
+
+
+@pytest.mark.parametrize(
+    ("end", "messages"),
+    [(SURVIVES, set()), (CRASHES, {"RuntimeError: no price"})],
+    ids=["survived", "crashed"],
+)
+def test_the_script_of_a_worker_tells_whether_a_traceback_has_ended_it(end, messages, tmp_path):
+    """Both logs have a traceback from the top of the script, and then a refused connection."""
+    worker = tmp_path / "worker.py"
+    worker.write_text(ASKER + end)
+    steps = ["sleep 1000", "kill db-1", "sleep 2000", "restore db-1"]
+
+    result = application(tmp_path, f"{sys.executable} {worker} {{db-1}}", steps)
+
+    assert result.valid is (not messages)
+    assert {one["message"] for one in result.findings} == messages
+    assert (result.facts.get("exits_during_outages", 0) > 1) is (not messages)
 
 
 def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):

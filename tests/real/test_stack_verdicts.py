@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from pathlib import Path
 
@@ -30,6 +31,12 @@ f = "kill"
 targets = {targets}
 value = {{ duration_ns = 500_000_000 }}
 when = {{ kind = "at", time_s = 1.0 }}
+"""
+SCRIPT = "try:\n    load()\nexcept {}:\n    traceback.print_exc()\n"
+TRACEBACK = """Traceback (most recent call last):
+  File "/app/worker.py", line 2, in <module>
+    load()
+FileNotFoundError: settings.ini
 """
 
 
@@ -74,6 +81,27 @@ def test_a_valid_stack_has_ticks_and_a_history_for_each_store(verdict, tmp_path)
     assert {json.loads(line).get("node") for line in part.read_text().splitlines()} == {None, "b"}
     whole = part.parents[2] / part.name
     assert "has several stores" in reprise(tmp_path, "check", whole, "--model", "set")
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize("is_mounted", [True, False], ids=["mounted", "in the image"])
+@pytest.mark.parametrize(("handled", "start"), [("OSError", "VALID"), ("KeyError", "INVALID")])
+def test_the_script_in_a_container_tells_whether_a_traceback_was_survived(
+    verdict, tmp_path, is_mounted, handled, start
+):
+    """The image has no Python, so a shell prints what the script would."""
+    (tmp_path / "worker.py").write_text(SCRIPT.format(handled))
+    (tmp_path / "Dockerfile").write_text("FROM reprise-example-redis\nCOPY worker.py /app/\n")
+    works = "until redis-cli -h a ping; do sleep 0.1; done; while redis-cli -h a ping; do sleep 0.1"
+    script = f"({works}; done) >/dev/null 2>&1; echo '{TRACEBACK}connection lost'; exit 1"
+    built = {"image": f"reprise-test-worker-{handled.lower()}", "build": "."}
+    files = {"volumes": ["./worker.py:/app/worker.py"]} if is_mounted else built
+    worker = {"command": ["sh", "-c", script], "restart": "always", **files}
+
+    said = verdict("a", a=SAFE, worker=worker)
+
+    assert re.search(r"\b(?:IN)?VALID", said)[0] == start, said
+    assert ("1 of worker: connection lost" in said) is (start == "VALID")
 
 
 def test_a_store_that_loses_data_and_a_stuck_application_are_both_named(verdict):

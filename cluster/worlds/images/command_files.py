@@ -1,4 +1,4 @@
-"""Finds test commands among the files that containers will have."""
+"""Finds files that containers will have, and the test commands among them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def with_test_commands(deployment: Deployment) -> Deployment:
 
 def command_files(container: Container, root: str) -> dict[str, bool]:
     """Return whether each file ``template/name`` is executable; the image is unpacked at `root`."""
-    binds = {one.target: one.source for one in container.mounts if one.kind == "bind"}
+    binds = _binds_of(container)
     place_of = partial(_place_of, root, binds)
 
     def names_in(folder: str) -> list[str]:
@@ -40,12 +40,22 @@ def command_files(container: Container, root: str) -> dict[str, bool]:
         if not template.startswith(HELPER)
         for name in names_in(f"{FOLDER}/{template}")
     ]
-    places = {path: place_of(without_links(f"{FOLDER}/{path}", place_of)) for path in paths}
+    places = {path: place_on_this_machine(container, root, f"{FOLDER}/{path}") for path in paths}
     return {
         path: os.path.isfile(place) and bool(os.stat(place).st_mode & 0o111)
         for path, place in places.items()
         if not os.path.isdir(place)
     }
+
+
+def place_on_this_machine(container: Container, root: str, path: str) -> str:
+    """Return where the file is that `container` gets at `path`; its image is unpacked at `root`."""
+    place_of = partial(_place_of, root, _binds_of(container))
+    return place_of(without_links(path, place_of))
+
+
+def _binds_of(container: Container) -> dict[str, str]:
+    return {one.target: one.source for one in container.mounts if one.kind == "bind"}
 
 
 def _place_of(root: str, binds: dict[str, str], path: str) -> str:

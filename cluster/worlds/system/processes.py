@@ -15,6 +15,7 @@ from typing import Any, cast
 
 import msgspec
 
+from cluster.backtraces import Crash
 from cluster.masking.in_force import masked
 from cluster.masking.mask import Secrets
 from cluster.node_names import OWN
@@ -27,7 +28,7 @@ from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.errors import UNKNOWN_EXIT, unknown_exit
 from cluster.worlds.linux.left_running import LEFT_RUNNING
 from cluster.worlds.linux.process_tree import ProcessFacts, renumbered, without_folders
-from cluster.worlds.log_tail import failure_in, log_tail
+from cluster.worlds.log_tail import log_tail
 from cluster.worlds.real_time.timeline import WallTimeline
 from cluster.worlds.system import readiness
 from cluster.worlds.system.calls import CallThread, call
@@ -211,6 +212,10 @@ class NodeProcesses(WallTimeline):
         """Note the end of a process, before its node is started again."""
 
     @abstractmethod
+    def _failure_of(self, slot: NodeSlot, exit_code: int) -> tuple[str, Crash | None]:
+        """Return the telling line and the crash of the process that has just ended by itself."""
+
+    @abstractmethod
     def _missed_by(self, slot: NodeSlot) -> list[str]:
         """Return the nodes whose outage can be why the process of `slot` has just ended. That is
         the node itself if it has just lost another process.
@@ -221,6 +226,12 @@ class NodeProcesses(WallTimeline):
         return self._slots[node].node.version
 
     def _ended(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
+        try:
+            self._record_end(slot, exit_code, at_ns)
+        except Exception as error:  # noqa: BLE001 - the event loop would only log it
+            self.fail(error)  # without this exit in its trace, the run might pass
+
+    def _record_end(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
         slot.running, slot.exit_code = False, exit_code
         if exit_code == UNKNOWN_EXIT:
             if self._closing:
@@ -253,9 +264,7 @@ class NodeProcesses(WallTimeline):
             slot.went_to_background = LEFT_RUNNING in tail
         self._trace += slot.new_assertions(self.start_ns)
         message, crash = (
-            (slot.crash_point(), None)
-            if slot.intent
-            else failure_in(slot.host.log, incarnation.log_start)
+            (slot.crash_point(), None) if slot.intent else self._failure_of(slot, exit_code)
         )
         if slot.refusal and not slot.intent:  # that need not be the line which looks like an error
             line, _ = slot.find_log_line(incarnation.log_start, slot.refusal, unmasked=True)

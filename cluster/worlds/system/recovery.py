@@ -14,16 +14,22 @@ from math import inf
 from pathlib import Path
 from typing import Final, Protocol
 
+from cluster.backtraces import Crash
+from cluster.caught_at_top import mark_caught
 from cluster.rules import Rules
+from cluster.systems.compose.deployment import Container
 from cluster.systems.dependency import Dependency
-from cluster.systems.last_words import blamed_connection
+from cluster.systems.last_words import blamed_connection, failure_after_outage
 from cluster.systems.system import Service, System
+from cluster.telling_line import failure_told
 from cluster.trace import Event, ExitExcused, Fault, Repaired, Stopped
+from cluster.worlds.images.cache import images_for
 from cluster.worlds.log_tail import log_tail
 from cluster.worlds.system import old_notice_times, readiness
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.members import Members
 from cluster.worlds.system.node import NodeSlot
+from cluster.worlds.system.scripts import source_of_script
 from cluster.worlds.world import DiskCrash, DiskFault
 
 REPAIRS_MAX: Final = 3
@@ -79,10 +85,6 @@ def _has_lost_process(slot: NodeSlot, within_ns: float) -> bool:
     return lost_ns is not None and time.monotonic_ns() <= lost_ns + within_ns
 
 
-def _last_output(slot: NodeSlot) -> str:
-    return log_tail(slot.host.log, slot.incarnations[-1].log_start, _OUTPUT_BYTES)
-
-
 class Recovery(Members):
     """The part of `cluster.worlds.system.world.SystemWorld` that follows `exit_rules`."""
 
@@ -91,6 +93,8 @@ class Recovery(Members):
     ) -> None:
         super().__init__(system, nodes, hosts, folder, rules)
         self.exit_rules: ExitRules | None = None
+        self.image_roots: Mapping[str, str] = {}
+        """Where the image of each node is unpacked. A simulation cannot ask the cache for that."""
         self._repairs = {node: _Repairs() for node in nodes}
         self._repaired_ns = 0
         self._away: set[str] = set()
@@ -99,6 +103,22 @@ class Recovery(Members):
         """CLOCK_MONOTONIC at which each needed node last returned."""
         self._watched: set[str] = set()
         """Under earlier rules: the needed nodes whose replies the network watches."""
+
+    def _last_output(self, slot: NodeSlot) -> str:
+        output = log_tail(slot.host.log, slot.incarnations[-1].log_start, _OUTPUT_BYTES)
+        if not self.rules.has_one_exit_rule:  # to read more would change the replay of a simulation
+            return output
+        root = self._image_root(slot.node.name, slot.container) if slot.container else ""
+        return mark_caught(output, lambda file: source_of_script(file, slot.container, root))
+
+    def _image_root(self, node: str, container: Container) -> str:
+        return self.image_roots.get(node) or images_for({node: container})[node].root
+
+    def _failure_of(self, slot: NodeSlot, exit_code: int) -> tuple[str, Crash | None]:
+        output = self._last_output(slot)
+        if self.rules.has_one_exit_rule and exit_code and (missed := self._missed_by(slot)):
+            return failure_after_outage(output, of_child=slot.node.name in missed)
+        return failure_told(output)
 
     def _after_exit(self, slot: NodeSlot, ending: Stopped) -> None:
         repairs, rules = self._repairs[ending.node], self.exit_rules
@@ -112,7 +132,7 @@ class Recovery(Members):
         if ending.cause != "error":
             return
         missed = self._missed_by(slot)
-        output = _last_output(slot) if missed and rules.asks_why else ""
+        output = self._last_output(slot) if missed and rules.asks_why else ""
         was_struck = ending.node in missed
         if missed and rules.may_excuse(ending, output, self._trace, was_struck=was_struck):
             slot.failed_starts = 0
@@ -187,7 +207,7 @@ class Recovery(Members):
         client, server = self._shared.owner(slot.node.name), self._shared.owner(node)
         return (
             client != server
-            and blamed_connection(_last_output(slot))
+            and blamed_connection(self._last_output(slot))
             and self._hosts.network.has_lost_touch(client, server)
         )
 

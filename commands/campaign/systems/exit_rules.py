@@ -11,7 +11,7 @@ from cluster.node_names import OWN, service_of
 from cluster.systems.compose.deployment import Container, containers_of
 from cluster.systems.compose.programs import is_database
 from cluster.systems.dependency import Dependency
-from cluster.systems.last_words import crash_in, is_about_outage, reports_corruption
+from cluster.systems.last_words import is_about_outage, reports_corruption, uncaught_in
 from cluster.systems.services import is_worker, kind_of, services_of, stores_of
 from cluster.systems.system import System
 from cluster.trace import Event, Stopped
@@ -38,9 +38,10 @@ def gives_up(ending: Stopped, output: str, *, was_struck: bool) -> bool:
         return was_struck
     if ending.exit_code in _TRAPS:
         return False
-    if ending.exit_code and (crash := crash_in(output, by_signal=bool(signal))):
-        return is_about_outage(crash, of_child=was_struck)
-    return not signal
+    uncaught = uncaught_in(output) if ending.exit_code else []
+    if signal and not any(one.may_abort for one in uncaught):
+        return False
+    return all(is_about_outage(one.errors, of_child=was_struck) for one in uncaught)
 
 
 def acceptance_of(run: ResolvedRun) -> Acceptance:

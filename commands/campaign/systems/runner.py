@@ -60,6 +60,7 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     project: Sequence[str] = ()
     """See `commands.campaign.project.extensions.add_project`."""
     deployment: Deployment | None = None
+    image_roots: Mapping[str, str] = {}
     secrets: Secrets = Secrets()
     folder: str
     environment: Mapping[str, str]
@@ -98,6 +99,7 @@ def _observe(task: Task) -> Observed:
         rules=run.rules,
     )
     world.given_secrets = task.secrets
+    world.image_roots = task.image_roots
 
     methods: list[str] = []
 

@@ -173,6 +173,7 @@ def _simulate(
     secrets = secrets_in_simulation(system, up_to_root=run.rules.masks_up_to_root)
     task = runner.Task(
         deployment=deployment,
+        image_roots={node: image.root for node, image in images.items()},
         secrets=secrets if run.rules.masks_all_secrets else Secrets(),
         scenario=scenario,
         recorded=recorded or {},
@@ -187,7 +188,7 @@ def _simulate(
     named = [sys.executable, sys.base_prefix, __file__, dump_scenario(scenario), task.folder]
     named += [*task.environment.values(), *task.files[0], *task.files[1], *task.files[2].values()]
     named += task.project
-    named += [image.root for image in images.values()]
+    named += task.image_roots.values()
     named += deployment.host_paths() if deployment else []
     files = [task.files[2].get(name, name) for name in (*task.files[0], *task.files[1])]
     if is_file(scenario.system):

@@ -5,7 +5,8 @@ import sys
 
 import pytest
 
-from cluster.systems.last_words import blamed_connection, reports_corruption
+from cluster.backtraces import CAUGHT_AT_TOP
+from cluster.systems.last_words import blamed_connection, failure_after_outage, reports_corruption
 from cluster.trace import Stopped
 from commands.campaign.systems.exit_rules import gives_up
 
@@ -29,6 +30,9 @@ OVERFLOW = "poll.c:3:9: runtime error: signed integer overflow"
 
 UNCAUGHT = 'Traceback (most recent call last):\n  File "w.py", line 9, in <module>\n    work()\n'
 CAUGHT = UNCAUGHT.replace("<module>", "run")
+AT_TOP = CAUGHT_AT_TOP + UNCAUGHT
+UNRETRIEVED = "ERROR:asyncio:Future exception was never retrieved\nfuture: <Future finished>\n"
+CHILD = UNCAUGHT.replace("<module>", "_bootstrap")
 
 
 def is_allowed(output, exit_code=1, *, was_struck=False):
@@ -88,7 +92,8 @@ def test_an_ordinary_exit_at_a_broken_connection_is_recognised(output):
         f"{UNCAUGHT}psycopg.errors.DiskFull: could not extend file: No space left on device",
         f"{UNCAUGHT}psycopg_pool.PoolTimeout: couldn't get a connection after 30.00 sec",
         "panic: pq: the database system is starting up",
-        f"{UNCAUGHT}FileNotFoundError: settings.ini\nready\nthe database is away, giving up",
+        f"{AT_TOP}FileNotFoundError: settings.ini\nready\nthe database is away, giving up",
+        f"{AT_TOP}FileNotFoundError\nready\nserver closed the connection unexpectedly",
         "panic: etcdserver: leader changed",
         'panic: Exception (504) Reason: "channel/connection is not open"',
         "MaxRetriesPerRequestError: Reached the max retries per request limit (which is 20).",
@@ -146,7 +151,20 @@ def test_an_uncaught_error_that_is_not_about_the_connection_is_no_giving_up(outp
         "connection closed",
         "INFO:root:connection closed",
         "ERROR:asyncio:Unclosed client session",
+        "INFO server stopped",
+        "INFO connection terminated",
+        "INFO connection to redis ended",
+        "INFO heartbeat stopped, timeout 30",
+        "INFO connection closed, exiting",
+        "ERROR connection lost, heartbeat thread exiting",
+        "ERROR could not flush metrics, giving up",
+        "WARNING connection lost, retrying",
+        "ERROR could not flush: connection refused",
+        f"{UNRETRIEVED}ConnectionError: Connection lost",
+        f"{UNRETRIEVED}RuntimeError: no reader",
         "worker 3 died",
+        12 * f"Exception in thread Thread-1 (beat):\n{CAUGHT}ConnectionResetError: 104\n",
+        f"Process Process-1:\n{CHILD}ConnectionResetError: 104",
         f"Exception in thread Thread-1 (beat):\n{CAUGHT}ConnectionResetError: 104",
         f"Exception ignored in: <function>\n{CAUGHT}AttributeError: no socket",
         f"Exception ignored in: <function>\n{CAUGHT}ConnectionError",
@@ -157,6 +175,9 @@ def test_what_is_logged_around_a_crash_does_not_hide_it(before, after, error):
     """Below a warning, it looks like an error that was caught and logged."""
     assert not is_allowed(f"{before}\n{UNCAUGHT}{error}\n{after}\n")
     assert is_allowed(f"{before}\n{UNCAUGHT}ConnectionResetError: 104\n{after}\n")
+    output = f"{before}\n{UNCAUGHT}{error}\n{after}\n"
+    line, crash = failure_after_outage(output, of_child=False)
+    assert line == crash.error == error
 
 
 @pytest.mark.parametrize(
@@ -169,8 +190,8 @@ def test_what_is_logged_around_a_crash_does_not_hide_it(before, after, error):
     ],
 )
 def test_a_loop_at_the_top_of_a_script_may_log_a_bug_and_give_up_later(end):
-    """It tells of the outage, so it has gone on."""
-    assert is_allowed(f"ERROR bad job\n{UNCAUGHT}KeyError: 'id'\nINFO job 4 done\n{end}\n")
+    """Its source has shown that it catches that bug."""
+    assert is_allowed(f"ERROR bad job\n{AT_TOP}KeyError: 'id'\nINFO job 4 done\n{end}\n")
 
 
 GROUP = """
@@ -218,6 +239,9 @@ def test_each_error_of_a_group_must_be_one_of_the_outage(member, is_of_outage, i
         ("", "", -6),
         ("", "Fatal Python error: could not acquire lock at interpreter shutdown", -6),
         ("ERROR no reply", "INFO served", -6),
+        ("ERROR no reply", "KeyError: 'price'", 1),
+        ("", 'Can\'t call method "run" on an undefined value at w.pl line 1.', 255),
+        ("", f"Process Process-1:\n{CHILD}KeyError: 'price'", 1),
         ("ERROR no reply", "thread 'main' panicked at src/a.rs:1:1:\nbad offset", 101),
     ],
 )
@@ -244,3 +268,19 @@ def test_an_abort_is_allowed_only_as_an_uncaught_error_of_the_connection():
     assert not is_allowed(f"{thrown}map::at", -6)
     assert not is_allowed("connection lost", -6)
     assert not is_allowed("connection lost", -5)
+
+
+@pytest.mark.parametrize(
+    ("thrown", "is_of_outage"),
+    [
+        ("no price", False),
+        ("\nUnhandledPromiseRejection: no catch block\n    at run (node:internal/a:1:1)", False),
+        ("connection lost", True),
+    ],
+)
+def test_node_may_end_at_a_value_that_is_no_error(thrown, is_of_outage):
+    """The error that it has logged before has not ended it."""
+    logged = "Error: connect ECONNREFUSED\n    at main (/app/w.js:1:1)\n"
+    output = f"{logged}/app/w.js:2\nthrow value\n^\n{thrown}\n\nNode.js v20.20.2\n"
+
+    assert is_allowed(output) is is_of_outage

@@ -5,7 +5,7 @@ import io
 import pytest
 
 from cluster.log_record import read_record
-from cluster.systems.last_words import crash_in
+from cluster.systems.last_words import uncaught_in
 from cluster.systems.log_errors import LOG_ERRORS
 from cluster.telling_line import CAUGHT, failure_told
 from cluster.trace import Stopped
@@ -96,6 +96,10 @@ def test_an_error_is_not_lost_behind_a_warning_of_the_cleanup():
     log = f"ERROR the index is corrupt\nWARN cannot flush\n{IN_JAVA}INFO closed the last pool\n"
 
     assert cause_of(log) == "ERROR the index is corrupt"
+
+
+def uncaught(log):
+    return [one.errors for one in uncaught_in(log)]
 
 
 def signer_of(log, exit_code=1):
@@ -203,7 +207,7 @@ def test_a_caught_error_neither_signs_nor_excuses_a_later_crash():
     log = traceback("handle", RESET) + panic
 
     assert failure_told(log) == failure_told(panic)
-    assert crash_in(log) == crash_in(panic) != []
+    assert uncaught(log) == uncaught(panic) != []
 
 
 def test_a_program_that_still_runs_is_signed_with_its_error():
@@ -239,7 +243,7 @@ def test_the_error_that_ends_a_process_or_its_child_is_the_cause(log, cause):
 
 def test_a_program_may_give_up_in_its_own_words_after_a_lost_connection():
     """Its signature has these words, but an outage can still be why it has ended."""
-    assert not crash_in(traceback("main", RESET) + "the worker stops now\n")
+    assert not uncaught(traceback("main", RESET) + "the worker stops now\n")
 
 
 @pytest.mark.parametrize(

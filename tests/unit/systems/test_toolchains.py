@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.backtraces import crash_behind
-from cluster.systems.last_words import blamed_connection, crash_in, is_about_outage
+from cluster.systems.last_words import blamed_connection, is_about_outage, uncaught_in
 from cluster.telling_line import telling_line
 from cluster.worlds.disks.recording import source_lines
 from cluster.worlds.disks.recording.source_lines import SourceLine, is_runtime, is_standard
@@ -51,6 +51,10 @@ network/store.Put
 """
 
 
+def are_about_outage(output):
+    return [is_about_outage(one.errors) for one in uncaught_in(output)]
+
+
 @pytest.mark.parametrize("form", [EVENT, FETCH], ids=["event", "fetch"])
 @pytest.mark.parametrize(
     ("error", "is_of_connection"),
@@ -67,7 +71,7 @@ def test_the_root_of_an_error_of_node_decides(form, error, is_of_connection):
     output = form.replace("ERROR", error)
 
     assert crash_behind(telling_line(output), output).error == error
-    assert is_about_outage(crash_in(output)) is is_of_connection
+    assert are_about_outage(output) == [is_of_connection]
     assert not blamed_connection(output)
 
 
@@ -75,7 +79,7 @@ def test_the_cause_of_an_error_that_node_has_survived_excuses_nothing():
     """The program has ended for another reason."""
     survived = FETCH.replace("ERROR", "Error: read ECONNRESET")
 
-    assert not is_about_outage(crash_in(survived + EVENT.replace("ERROR", "Error: no price")))
+    assert are_about_outage(survived + EVENT.replace("ERROR", "Error: no price")) == [False]
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,103 @@
+"""The source of a script tells whether it has survived a traceback from its top level."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from cluster.caught_at_top import mark_caught
+from cluster.systems.last_words import uncaught_in
+from cluster.telling_line import failure_told
+from cluster.worlds.system.scripts import source_of_script
+
+SCRIPT = """
+import asyncio, atexit, json, logging, sys, traceback
+
+def work():
+    raise {error}
+
+atexit.register(print, "[Errno 104] Connection reset by peer", file=sys.stderr)
+{top}
+sys.exit(1)
+"""
+TRY = "try:\n    work()\n"
+LOG = "logging.exception('bad job')"
+PRINT = "traceback.print_exc()"
+JSON = "json.JSONDecodeError('no price', '', 0)"
+
+
+@pytest.fixture
+def script(tmp_path):
+    return tmp_path / "worker.py"
+
+
+def output_of(script, top, error="KeyError('price')"):
+    script.write_text(SCRIPT.format(top=top, error=error))
+    command = [sys.executable, script]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stderr
+
+
+@pytest.mark.parametrize(
+    ("top", "error"),
+    [
+        (f"{TRY}except Exception: {LOG}", JSON),
+        (f"{TRY}except: {PRINT}", "KeyError(1)"),
+        (f"{TRY}except (TypeError, OSError): {PRINT}", "FileNotFoundError()"),
+        (f"{TRY}except json.JSONDecodeError: {PRINT}", JSON),
+        (f"{TRY}except KeyboardInterrupt: raise\nexcept Exception: {LOG}", "KeyError(1)"),
+        (f"{TRY}except Exception: {LOG}", "KeyError(1) from TypeError()"),
+        (f"try:\n try: work()\n except KeyError: raise\nexcept KeyError: {LOG}", "KeyError(1)"),
+        (f"{TRY}except Exception:\n {LOG}\n if sys.argv[1:]: sys.exit(1)", "KeyError(1)"),
+        (f"pattern = '\\d'\n{TRY}except Exception: {LOG}", "KeyError(1)"),
+    ],
+)
+def test_an_error_that_a_handler_catches_is_no_crash(script, top, error):
+    """The last line explains the exit."""
+    output = mark_caught(output_of(script, top, error), source_of_script)
+
+    assert uncaught_in(output) == []
+    assert failure_told(output)[0] == "[Errno 104] Connection reset by peer"
+
+
+@pytest.mark.parametrize(
+    "top",
+    [
+        "work()",
+        f"{TRY}except OSError: {LOG}",
+        f"{TRY}finally: pass",
+        f"{TRY}except Exception: {LOG}; raise",
+        f"{TRY}except Exception: {LOG}; sys.exit(1)",
+        f"{TRY}except KeyError: raise\nexcept Exception: {LOG}",
+        f"try: pass\nexcept Exception: {LOG}\nelse: work()",
+        "try: 1 / 0\nexcept Exception: work()",
+        f"{TRY}except Exception: {LOG}\nwork()",
+    ],
+)
+def test_an_error_that_no_handler_lets_the_script_survive_is_a_crash(script, top):
+    """The same line follows it, from an exit handler."""
+    output = mark_caught(output_of(script, top), source_of_script)
+
+    assert [one.errors[0] for one in uncaught_in(output)] == ["KeyError: 'price'"]
+
+
+def test_a_cancellation_passes_a_handler_of_exceptions(script):
+    """It is no `Exception`."""
+    output = output_of(script, f"{TRY}except Exception: {LOG}", "asyncio.CancelledError")
+
+    assert uncaught_in(mark_caught(output, source_of_script))
+
+
+@pytest.mark.parametrize("what", ["missing", "pipe", "another script", "newer Python"])
+def test_without_the_script_the_output_stays_as_it_is(script, what):
+    """It may have run on another machine."""
+    output = output_of(script, f"{TRY}except Exception: {LOG}")
+    text = script.read_text()
+    texts = {"another script": text.replace("work()", "rest()"), "newer Python": f"{text}new rule"}
+    script.unlink()
+    if what in texts:
+        script.write_text(texts[what])
+    elif what == "pipe":
+        os.mkfifo(script)
+
+    assert mark_caught(output, source_of_script) == output
