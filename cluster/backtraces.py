@@ -17,7 +17,7 @@ from cluster.log_record import plain_text, read_record
 
 TRACEBACK: Final = "Traceback (most recent call last):"
 CAUGHT_AT_TOP: Final = "Caught: "
-"""What `cluster.caught_at_top` puts before a traceback that only looks like a crash."""
+"""What `cluster.systems.caught_at_top` puts before a traceback that only looks like a crash."""
 _LINE_MAX: Final = 4000
 _MESSAGE_ROWS_MAX: Final = 20
 """How far the frames may be from the first line of their error."""
@@ -35,8 +35,9 @@ _OF_A_SUPERVISOR: Final = re.compile(
 """Such a line only tells that another process has failed."""
 _BETWEEN_MEMBERS: Final = re.compile(r"^ +\+(?:-\+)?-{4}.*", re.MULTILINE)
 """Python draws such lines around each error of a group."""
+_END_OF_GROUP: Final = re.compile(r" +\+-+")
 _LAST_ROWS: Final = 30
-"""How far the backtrace of a dead child may be from the line of its supervisor."""
+"""How far a crash may be from the end of the output, or from the line of its supervisor."""
 
 
 class Crash(NamedTuple):
@@ -80,22 +81,24 @@ def crashes_by_row(output: str) -> dict[int, Crash]:
     return crashes
 
 
-def last_uncaught(output: str) -> tuple[str, str]:
-    """Return the last backtrace that may have ended a process, and the output after it.
+def last_uncaught(output: str) -> tuple[list[str], str]:
+    """Return the last backtraces that may have ended a process, and the output after them.
 
-    If there is none, or much follows it, the first is ``""`` and the second the whole output.
+    Only Python's come before the last one: a parent and its children each print their own. If
+    there is none, or much follows it, the output is returned whole.
     """
     rows = _rows(output)
-    reports = _reports(rows)
+    spans = [(one, _with_members(one.rows, rows)) for one in _reports(rows)]
     # Threads and children may outlive a crash, and print long backtraces of their own.
-    in_backtraces = {at for one in reports for at in _with_members(one.rows, rows)}
+    in_backtraces = {at for _, span in spans for at in span}
     others = [at for at in range(len(rows)) if at not in in_backtraces]
     first_near = others[-_LAST_ROWS - 1] + 1 if len(others) > _LAST_ROWS else 0
-    near = [one for one in reports if one.is_from_the_top and one.rows.stop >= first_near]
-    own = [one for one in near if not _is_of_child(one)] or near
-    ends = [_with_members(one.rows, rows) for one in own]
-    last = max(ends, key=lambda one: one.stop, default=range(0))
-    return "\n".join(rows[last.start : last.stop]), "\n".join(rows[last.stop :])
+    near = [span for one, span in spans if one.is_from_the_top and span.stop >= first_near]
+    if not near:
+        return [], "\n".join(rows)
+    near.sort(key=lambda span: span.stop)
+    *earlier, last = ("\n".join(rows[span.start : span.stop]) for span in near)
+    return [*(one for one in earlier if TRACEBACK in one), last], "\n".join(rows[near[-1].stop :])
 
 
 def members_of(backtrace: str) -> list[str]:
@@ -109,7 +112,9 @@ def members_of(backtrace: str) -> list[str]:
 def is_caught(line: str, output: str) -> bool:
     """Return whether the telling `line` is that of a backtrace which has not ended a process."""
     rows = _rows(output)
-    by_row = _reports_by_row(rows)
+    reports = _reports(rows)
+    by_row = {at: one for one in reports for at in _with_members(one.rows, rows)}
+    by_row |= {at: one for one in reports for at in one.rows}
     own = (by_row[at] for at in reversed(_rows_of(line, rows)) if at in by_row)
     return next((not report.is_uncaught for report in own), False)
 
@@ -145,13 +150,11 @@ def _with_members(report: range, rows: Sequence[str]) -> range:
     """Extend the rows of a `report` over all errors of its group; they cover only the first."""
     if not _has_group(report, rows):
         return report
-    lines = [at for at in range(report.stop, len(rows)) if _BETWEEN_MEMBERS.match(rows[at])]
-    return range(report.start, lines[-1] + 1) if lines else report
-
-
-def _is_of_child(report: _Report) -> bool:
-    """Return whether it is that of a process of `multiprocessing`."""
-    return bool(report.stack) and report.stack[-1].function == "_bootstrap"
+    for at in range(report.stop, len(rows)):
+        following = rows[at + 1] if at + 1 < len(rows) else ""
+        if _END_OF_GROUP.fullmatch(rows[at]) and not _BETWEEN_MEMBERS.match(following):
+            return range(report.start, at + 1)
+    return report
 
 
 def _has_group(report: range, rows: Sequence[str]) -> bool:
@@ -326,7 +329,9 @@ def _node_values(rows: Sequence[str]) -> Iterator[_Report]:
         if _CARET.match(row):
             thrown = next((below for below in range(at + 1, len(rows)) if rows[below]), None)
         elif thrown and row.startswith("Node.js v"):
-            yield _Report(range(thrown, thrown + 1), rows[thrown], [])
+            is_object = rows[thrown].endswith("{")
+            end = _end(rows, thrown + 1, _INDENTED) if is_object else thrown + 1
+            yield _Report(range(thrown, end), " ".join(map(str.strip, rows[thrown:end])), [])
 
 
 _SANITIZER: Final = re.compile(

@@ -178,6 +178,11 @@ def is_error(line: str) -> bool:
     return _line(line).weight >= _Weight.ERROR
 
 
+def is_routine(line: str) -> bool:
+    """Return whether a line is a farewell or mere information, with no word of trouble."""
+    return _line(line).weight <= _Weight.ROUTINE and not _TROUBLE.search(line)
+
+
 def is_crash(line: str) -> bool:
     """Return whether a telling line has the form in which a runtime ends a program."""
     return _line(line).weight == _Weight.CRASH or bool(_UNCAUGHT.match(line))

@@ -107,15 +107,18 @@ def reports_corruption(output: str) -> bool:
 def uncaught_in(output: str) -> list[Uncaught]:
     """Return the uncaught errors that may have ended a process.
 
-    There can be several: those of a group, and one that follows a backtrace. Other lines after
-    a crash do not count, because threads and exit handlers can log anything then.
+    There can be several: those of a group or of children, and one that follows a backtrace. Other
+    lines after a crash do not count, because threads and exit handlers can log anything then.
     """
     output = without_ignored(_without_leaks(output))
-    backtrace, later = last_uncaught(output)
-    found = _errors_of(backtrace, output) if backtrace else []
-    last = telling_line(_UNRETRIEVED.sub("", later) if found else later)
-    if is_crash(last) and not is_caught(last, output):
-        found.append(Uncaught(_with_causes(last, output), later, may_abort=True))
+    backtraces, later = last_uncaught(output)
+    # Only the last one can be that of a supervisor, which stands for a crash above it.
+    found = [one for earlier in backtraces[:-1] for one in _errors_of(earlier, earlier)]
+    found += _errors_of(backtraces[-1], output) if backtraces else []
+    last = telling_line(_UNRETRIEVED.sub("", later))
+    # The line of a supervisor stands for the crash of its child.
+    if last and (is_crash(last) or crash_behind(last, output)) and not is_caught(last, output):
+        found.append(Uncaught(_with_causes(last, output), later, may_abort=is_crash(last)))
     return found
 
 
@@ -126,11 +129,10 @@ def failure_after_outage(output: str, *, of_child: bool) -> tuple[str, Crash | N
     Otherwise, to accept those would accept the bug too.
     """
     line, crash = failure_told(output)
-    for one in uncaught_in(output):
-        if not is_about_outage(one.errors, of_child=of_child):
-            is_named = (crash.error if crash else line) in one.errors
-            return (line, crash) if is_named else failure_told(one.output)
-    return line, crash
+    own = [one for one in uncaught_in(output) if not is_about_outage(one.errors, of_child=of_child)]
+    if not own or any((crash.error if crash else line) in one.errors for one in own):
+        return line, crash
+    return failure_told(own[-1].output)
 
 
 def _errors_of(backtrace: str, output: str) -> list[Uncaught]:
@@ -145,7 +147,7 @@ def _errors_of(backtrace: str, output: str) -> list[Uncaught]:
 
 def _with_causes(error: str, output: str) -> list[str]:
     root = None if _BUG.search(error) else crash_behind(error, output)
-    below = output.rpartition(error)[2] if error in output else ""
+    below = output.rpartition(error)[2] if error and error in output else ""
     return [error, *([root.error] if root else []), *_NODE_CAUSE.findall(below)]
 
 

@@ -39,7 +39,7 @@ from cluster.worlds.system.programs import command_of, note_command
 from cluster.worlds.world import Child
 
 _COMMAND_MAX = 80
-_SIGNALLED = 128
+SIGNALLED = 128
 """A shell adds this to the number of the signal that has ended its program."""
 _BACKTRACES = {"RUST_BACKTRACE": "1", "RUST_LIB_BACKTRACE": "0"}
 """Rust names the function of a panic only if asked. Errors that are handled need not pay for it."""
@@ -252,7 +252,7 @@ class NodeProcesses(WallTimeline):
         elif slot.is_leaving or slot.is_out:  # a node that is removed may exit
             slot.intent = slot.intent or "stop"
         # A new member may give up while the others do not know it yet, but it must not crash.
-        gives_up = slot.is_joining and not slot.served and 0 <= exit_code < _SIGNALLED
+        gives_up = slot.is_joining and not slot.served and 0 <= exit_code < SIGNALLED
         gives_up |= slot.container is not None and not self._is_up  # see `dependencies`
         cause = slot.intent or ("stop" if gives_up else "error")
         slot.failed_starts = 0 if slot.served else slot.failed_starts + (cause == "error")

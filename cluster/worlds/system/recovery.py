@@ -15,20 +15,20 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from cluster.backtraces import Crash
-from cluster.caught_at_top import mark_caught
 from cluster.rules import Rules
+from cluster.systems.caught_at_top import mark_caught
 from cluster.systems.compose.deployment import Container
 from cluster.systems.dependency import Dependency
 from cluster.systems.last_words import blamed_connection, failure_after_outage
 from cluster.systems.system import Service, System
-from cluster.telling_line import failure_told
 from cluster.trace import Event, ExitExcused, Fault, Repaired, Stopped
 from cluster.worlds.images.cache import images_for
-from cluster.worlds.log_tail import log_tail
+from cluster.worlds.log_tail import failure_in, log_tail
 from cluster.worlds.system import old_notice_times, readiness
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.members import Members
 from cluster.worlds.system.node import NodeSlot
+from cluster.worlds.system.processes import SIGNALLED
 from cluster.worlds.system.scripts import source_of_script
 from cluster.worlds.world import DiskCrash, DiskFault
 
@@ -115,10 +115,10 @@ class Recovery(Members):
         return self.image_roots.get(node) or images_for({node: container})[node].root
 
     def _failure_of(self, slot: NodeSlot, exit_code: int) -> tuple[str, Crash | None]:
-        output = self._last_output(slot)
-        if self.rules.has_one_exit_rule and exit_code and (missed := self._missed_by(slot)):
-            return failure_after_outage(output, of_child=slot.node.name in missed)
-        return failure_told(output)
+        missed = self._missed_by(slot) if self.rules.has_one_exit_rule else []
+        if missed and 0 < exit_code < SIGNALLED:
+            return failure_after_outage(self._last_output(slot), of_child=slot.node.name in missed)
+        return failure_in(slot.host.log, slot.incarnations[-1].log_start)
 
     def _after_exit(self, slot: NodeSlot, ending: Stopped) -> None:
         repairs, rules = self._repairs[ending.node], self.exit_rules

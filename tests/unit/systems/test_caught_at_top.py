@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from cluster.caught_at_top import mark_caught
+from cluster.systems.caught_at_top import mark_caught
 from cluster.systems.last_words import uncaught_in
 from cluster.telling_line import failure_told
 from cluster.worlds.system.scripts import source_of_script
@@ -49,6 +49,11 @@ def output_of(script, top, error="KeyError('price')"):
         (f"{TRY}except Exception: {LOG}", "KeyError(1) from TypeError()"),
         (f"try:\n try: work()\n except KeyError: raise\nexcept KeyError: {LOG}", "KeyError(1)"),
         (f"{TRY}except Exception:\n {LOG}\n if sys.argv[1:]: sys.exit(1)", "KeyError(1)"),
+        (f"{TRY}except ValueError: {LOG}", JSON),
+        (f"{TRY}except IOError: {LOG}", "FileNotFoundError()"),
+        (f"{TRY}except Exception: {LOG}", "ExceptionGroup('tasks', [KeyError(1), TypeError()])"),
+        (f"{TRY}except Exception: logging.error('%s', traceback.format_exc())", "KeyError(1)"),
+        (f"class Stale(Exception): pass\n{TRY}except Stale: {LOG}", "Stale()"),
         (f"pattern = '\\d'\n{TRY}except Exception: {LOG}", "KeyError(1)"),
     ],
 )
@@ -70,6 +75,7 @@ def test_an_error_that_a_handler_catches_is_no_crash(script, top, error):
         f"{TRY}except Exception: {LOG}; sys.exit(1)",
         f"{TRY}except KeyError: raise\nexcept Exception: {LOG}",
         f"try: pass\nexcept Exception: {LOG}\nelse: work()",
+        f"try:\n try: work()\n except KeyError: {LOG}; sys.exit(1)\nexcept Exception: pass",
         "try: 1 / 0\nexcept Exception: work()",
         f"{TRY}except Exception: {LOG}\nwork()",
     ],
@@ -78,7 +84,26 @@ def test_an_error_that_no_handler_lets_the_script_survive_is_a_crash(script, top
     """The same line follows it, from an exit handler."""
     output = mark_caught(output_of(script, top), source_of_script)
 
-    assert [one.errors[0] for one in uncaught_in(output)] == ["KeyError: 'price'"]
+    assert {one.errors[0] for one in uncaught_in(output)} == {"KeyError: 'price'"}
+
+
+@pytest.mark.parametrize(
+    ("end", "is_survived"),
+    [
+        ("", False),
+        ("INFO shutting down", False),
+        ("INFO server stopped", False),
+        ("INFO Redis is down, giving up", True),
+        ("ERROR connection lost, exiting with code 1", True),
+        ("Connection closed by server.", True),
+        ("ERROR connection refused\nCRITICAL cannot continue", True),
+    ],
+)
+def test_a_script_has_gone_on_only_if_it_reports_the_outage(script, end, is_survived):
+    """A handler may only log the error before the script exits for it."""
+    output = output_of(script, f"{TRY}except Exception: {LOG}").rpartition("[Errno")[0] + end
+
+    assert (not uncaught_in(mark_caught(output, source_of_script))) is is_survived
 
 
 def test_a_cancellation_passes_a_handler_of_exceptions(script):

@@ -165,6 +165,7 @@ def test_an_uncaught_error_that_is_not_about_the_connection_is_no_giving_up(outp
         "worker 3 died",
         12 * f"Exception in thread Thread-1 (beat):\n{CAUGHT}ConnectionResetError: 104\n",
         f"Process Process-1:\n{CHILD}ConnectionResetError: 104",
+        f"{UNCAUGHT}ConnectionResetError: 104",
         f"Exception in thread Thread-1 (beat):\n{CAUGHT}ConnectionResetError: 104",
         f"Exception ignored in: <function>\n{CAUGHT}AttributeError: no socket",
         f"Exception ignored in: <function>\n{CAUGHT}ConnectionError",
@@ -231,6 +232,8 @@ def test_each_error_of_a_group_must_be_one_of_the_outage(member, is_of_outage, i
 
     assert "(2 sub-exceptions)" in output
     assert is_allowed(output) is is_of_outage
+    survived = output + 40 * "INFO served\n"
+    assert is_allowed(survived + output.replace("<module>", "run"))
 
 
 @pytest.mark.parametrize(
@@ -260,6 +263,18 @@ def test_the_death_of_a_child_explains_an_exit_only_if_one_was_killed(output, ex
     assert not is_allowed(output, exit_code)
 
 
+@pytest.mark.parametrize("end", ["Reason: Worker failed to boot.", "Application startup failed."])
+def test_the_error_at_which_a_server_fails_to_start_its_application_is_uncaught(end):
+    """The server catches it only to print it."""
+    assert not is_allowed(f"{CAUGHT}KeyError: 'port'\nERROR {end}", 3)
+    assert is_allowed(f"{CAUGHT}ConnectionRefusedError: 111\nERROR {end}", 3)
+
+
+def test_a_traceback_that_is_cut_off_before_its_error_is_a_crash():
+    """Nothing says that it is about the outage."""
+    assert not is_allowed(UNCAUGHT)
+
+
 def test_an_abort_is_allowed_only_as_an_uncaught_error_of_the_connection():
     """That is how an exception ends a program in C++."""
     thrown = "terminate called after throwing an instance of 'x'\n  what():  "
@@ -276,6 +291,8 @@ def test_an_abort_is_allowed_only_as_an_uncaught_error_of_the_connection():
         ("no price", False),
         ("\nUnhandledPromiseRejection: no catch block\n    at run (node:internal/a:1:1)", False),
         ("connection lost", True),
+        ("{\n  errno: -111,\n  code: 'ECONNREFUSED'\n}", True),
+        ("{\n  order: 17,\n  code: 'NO_PRICE'\n}", False),
     ],
 )
 def test_node_may_end_at_a_value_that_is_no_error(thrown, is_of_outage):
