@@ -84,8 +84,8 @@ def crashes_by_row(output: str) -> dict[int, Crash]:
 def last_uncaught(output: str) -> tuple[list[str], str]:
     """Return the last backtraces that may have ended a process, and the output after them.
 
-    Only Python's come before the last one: a parent and its children each print their own. If
-    there is none, or much follows it, the output is returned whole.
+    In Python there can be several, because a parent and its children each print their own. If
+    none is near the end, return no backtrace and the whole output.
     """
     rows = _rows(output)
     spans = [(one, _with_members(one.rows, rows)) for one in _reports(rows)]

@@ -48,12 +48,10 @@ def run_cluster_commit(request_file: str) -> None:
     end_when_asked()
     os.environ["PYTHONBREAKPOINT"] = "0"  # one that was committed would wait for ever
     runs = _runs(request, partial(_in_todays_harness, request))
-    needed = request.clean_needed or 1
-    if mark_of(runs, needed, request.runs_per_useful_run) == "skip" and (
-        runs.error or runs.unknown
-    ):
+    needed, ratio = request.clean_needed or 1, request.runs_per_useful_run
+    if mark_of(runs, needed, ratio) == "skip" and (runs.error or runs.unknown):
         own = _runs(request, partial(_in_own_harness, request, file.parent))
-        if mark_of(own, needed, request.runs_per_useful_run) != "skip":
+        if mark_of(own, needed, ratio) != "skip":
             runs = replace(own, by_own_harness=True)
         elif own.error and own.error not in runs.error:
             runs.error = "; ".join(filter(None, [runs.error, f"its own harness: {own.error}"]))
