@@ -30,7 +30,13 @@ _FROM_THE_TOP: Final = re.compile(
     r"(?(group)|(?P<error>[\w.]+))",
     re.MULTILINE,
 )
-_UNINDENTED: Final = re.compile(r"^\S.{0,1000}", re.MULTILINE)
+_LINE_MAX: Final = 1000
+_UNINDENTED: Final = re.compile(rf"^\S.{{0,{_LINE_MAX}}}", re.MULTILINE)
+_CHAINED: Final = ("another exception occurred:", "of the following exception:")
+"""How Python ends the line between two tracebacks of a chain."""
+_WITH_TRACEBACK: Final = re.compile(r"^[\w.]+\.exception\(|\bexc_info=(?!False)")
+_STRING: Final = re.compile(r"""f?(['"])(.*)\1""")
+_PLACEHOLDER: Final = re.compile(r"%[\d.]*[a-z]|\{.*?\}")
 _EXITS: Final = ("exit", "_exit", "quit", "abort")
 
 
@@ -43,18 +49,19 @@ def mark_caught(output: str, read_source: Callable[[str], str]) -> str:
     reported_at = next((line.start() for line in lines if _reports_outage(line[0])), 0)
 
     @cache  # a loop prints the same traceback many times
-    def is_caught(file: str, line: int, statement: str, error: str) -> bool:
+    def handlers_at(file: str, line: int, statement: str) -> list[list[ast.ExceptHandler]]:
         source = read_source(file)
         # Another machine may have another file at that path.
         is_same = "".join(source.split("\n")[line - 1 : line]).strip() == statement.strip()
-        return is_same and _is_handled(source, line, error)
+        return _handlers_around(source, line) if is_same else []
 
     def marked(traceback: re.Match[str]) -> str:
-        file, line, statement = traceback.group("file", "line", "statement")
+        if traceback.end() > reported_at:
+            return traceback[0]
+        handlers = handlers_at(traceback["file"], int(traceback["line"]), traceback["statement"])
         error = traceback["error"] or "ExceptionGroup"
-        has_gone_on = traceback.end() <= reported_at
-        is_survived = has_gone_on and is_caught(file, int(line), statement, error)
-        return CAUGHT_AT_TOP + traceback[0] if is_survived else traceback[0]
+        is_handled = _is_handled(handlers, error, _heading(output[: traceback.start()]))
+        return CAUGHT_AT_TOP + traceback[0] if is_handled else traceback[0]
 
     return _FROM_THE_TOP.sub(marked, output)
 
@@ -65,18 +72,43 @@ def _reports_outage(line: str) -> bool:
     return is_report and is_about_outage([line], of_child=True)
 
 
-def _is_handled(source: str, line: int, error: str) -> bool:
-    """Return whether a handler around `line` catches `error`, and neither raises nor exits."""
+def _heading(before: str) -> str:
+    """Return the line above a traceback, or above its chain, from the output `before` it."""
+    while before.rstrip().endswith(_CHAINED):
+        before = before.rpartition(TRACEBACK)[0]
+    return before.rstrip().rpartition("\n")[2][-_LINE_MAX:]
+
+
+def _handlers_around(source: str, line: int) -> list[list[ast.ExceptHandler]]:
+    """Return the handlers of each ``try`` around `line`, from the innermost one on."""
     try:
         with warnings.catch_warnings(action="ignore"):  # they are about the user's code
             nodes = ast.walk(ast.parse(source))
     except (SyntaxError, ValueError, RecursionError):  # it may be written for a newer Python
-        return False
-    around = [one for one in nodes if isinstance(one, ast.Try) and _guards(one, line)]
-    for statement in reversed(around):  # the innermost first
-        handler = next((one for one in statement.handlers if _catches(one, error)), None)
+        return []
+    return [one.handlers for one in nodes if isinstance(one, ast.Try) and _guards(one, line)][::-1]
+
+
+def _is_handled(around: list[list[ast.ExceptHandler]], error: str, heading: str) -> bool:
+    """Return whether a handler has caught `error`, and does not always exit."""
+    for handlers in around:
+        # If it has logged the error and then raised it again, a second traceback follows.
+        if handler := next((one for one in handlers if _has_logged(one, heading)), None):
+            return not any(map(_is_exit, handler.body))
+        handler = next((one for one in handlers if _catches(one, error)), None)
         if handler and not any(isinstance(one, ast.Raise) for one in ast.walk(handler)):
             return not any(map(_is_exit, handler.body))
+    return False
+
+
+def _has_logged(handler: ast.ExceptHandler, heading: str) -> bool:
+    """Return whether `handler` logs its traceback with the message that ends `heading`."""
+    for call in ast.walk(handler):
+        if isinstance(call, ast.Call) and call.args and _WITH_TRACEBACK.search(ast.unparse(call)):
+            message = _STRING.fullmatch(ast.unparse(call.args[0]))
+            texts = _PLACEHOLDER.split(message[2]) if message else []
+            if any(texts) and re.search(".+".join(map(re.escape, texts)) + "$", heading):
+                return True
     return False
 
 

@@ -17,6 +17,12 @@ import asyncio, atexit, json, logging, sys, traceback
 def work():
     raise {error}
 
+def raised():
+    try:
+        raise TypeError
+    except TypeError as error:
+        return error
+
 atexit.register(print, "[Errno 104] Connection reset by peer", file=sys.stderr)
 {top}
 sys.exit(1)
@@ -24,6 +30,7 @@ sys.exit(1)
 TRY = "try:\n    work()\n"
 LOG = "logging.exception('bad job')"
 PRINT = "traceback.print_exc()"
+LIBRARY = "class Base(Exception): pass\nclass Stale(Base): pass\n"
 JSON = "json.JSONDecodeError('no price', '', 0)"
 
 
@@ -54,6 +61,9 @@ def output_of(script, top, error="KeyError('price')"):
         (f"{TRY}except Exception: {LOG}", "ExceptionGroup('tasks', [KeyError(1), TypeError()])"),
         (f"{TRY}except Exception: logging.error('%s', traceback.format_exc())", "KeyError(1)"),
         (f"class Stale(Exception): pass\n{TRY}except Stale: {LOG}", "Stale()"),
+        (f"ERRORS = (KeyError,)\n{TRY}except ERRORS: {LOG}", "KeyError(1) from raised()"),
+        (f"{LIBRARY}{TRY}except Base: logging.error(f'job {{1}}', exc_info=True)", "Stale()"),
+        (f"{TRY}except Exception:\n {LOG}\n if sys.argv[1:]: raise", "KeyError(1)"),
         (f"pattern = '\\d'\n{TRY}except Exception: {LOG}", "KeyError(1)"),
     ],
 )
@@ -76,6 +86,9 @@ def test_an_error_that_a_handler_catches_is_no_crash(script, top, error):
         f"{TRY}except KeyError: raise\nexcept Exception: {LOG}",
         f"try: pass\nexcept Exception: {LOG}\nelse: work()",
         f"try:\n try: work()\n except KeyError: {LOG}; sys.exit(1)\nexcept Exception: pass",
+        f"{LIBRARY}logging.error('bad job')\n{TRY}except Base: logging.error('bad job')",
+        f"for step in len, work:\n try: step()\n except TypeError: {LOG}",
+        f"logging.error('job lost')\n{TRY}except OSError: logging.exception('job %s lost', 1)",
         "try: 1 / 0\nexcept Exception: work()",
         f"{TRY}except Exception: {LOG}\nwork()",
     ],
