@@ -128,6 +128,13 @@ class WallTimeline:
             self._errors.append(error)
             self._wake()
 
+    def call_or_fail(self, callback: Callable[..., None], *arguments: object) -> None:
+        """Call `callback`, and end `run` with its error. The event loop would only log that."""
+        try:
+            callback(*arguments)
+        except Exception as error:  # noqa: BLE001 - `run` raises it
+            self.fail(error)
+
     def _close(self) -> None:
         """Undo all that a world has made, without the event loop. It may be called repeatedly."""
 

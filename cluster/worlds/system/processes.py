@@ -10,6 +10,7 @@ import asyncio
 import time
 from abc import abstractmethod
 from collections.abc import Mapping, Sequence
+from functools import partial
 from textwrap import shorten
 from typing import Any, cast
 
@@ -188,7 +189,7 @@ class NodeProcesses(WallTimeline):
                 self._hosts.command(command, service.install),
                 user=service.user,
                 environment=environment,
-                ended=lambda code, at_ns: self._ended(slot, code, at_ns),
+                ended=partial(self.call_or_fail, self._ended, slot),
             )
             self._record(started(node, incarnation))
             if has_hook:
@@ -226,12 +227,6 @@ class NodeProcesses(WallTimeline):
         return self._slots[node].node.version
 
     def _ended(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
-        try:
-            self._record_end(slot, exit_code, at_ns)
-        except Exception as error:  # noqa: BLE001 - the event loop would only log it
-            self.fail(error)  # without this exit in its trace, the run might pass
-
-    def _record_end(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
         slot.running, slot.exit_code = False, exit_code
         if exit_code == UNKNOWN_EXIT:
             if self._closing:

@@ -17,6 +17,7 @@ import asyncio
 import secrets
 import signal
 from collections.abc import Coroutine, Iterable, Mapping, Sequence
+from functools import partial
 from itertools import cycle
 from pathlib import Path
 from typing import Any
@@ -171,9 +172,8 @@ class ProcessWorld(WallTimeline):
             config = self._process_config(real)
             real.changes.pop("force_restore_on_start", None)
             real.orders = []
-            process = await self._hosts[node].start(
-                config, lambda exit_code, ended_ns: self._ended(real, exit_code, ended_ns)
-            )
+            ended = partial(self.call_or_fail, self._ended, real)
+            process = await self._hosts[node].start(config, ended)
             real.process = process
         await self._wait_until_serving(real, process)
         if self._cut != cut_at_start and real.process is process:
