@@ -9,6 +9,6 @@ programs are not copied there: they are most of an image, and are mounted from t
 `node_files`  fills the disk of a node, and says what is mounted into it
 ============  ==============================================================================
 
-`command_files` finds the test commands among the files of an image.
+`given_files` finds a file of a container on this machine, and `command_files` its test commands.
 `cluster.worlds.linux.entering` makes the disk the root folder of a process.
 """

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from cluster.systems.compose.deployment import Container
-from cluster.worlds.images.command_files import place_on_this_machine
+from cluster.worlds.images.given_files import GivenFiles
 
 _BYTES_MAX: Final = 1 << 20
 
@@ -18,7 +18,7 @@ def source_of_script(file: str, container: Container | None = None, image_root: 
     """
     try:
         if container:
-            file = place_on_this_machine(container, image_root, file)
+            file = GivenFiles(container, image_root).place_of(file)
         path = Path(file)
         # A log can name anything, such as a pipe.
         is_script = path.is_file() and path.stat().st_size <= _BYTES_MAX
