@@ -86,19 +86,24 @@ def _handlers_around(source: str, line: int) -> list[list[ast.ExceptHandler]]:
             nodes = ast.walk(ast.parse(source))
     except (SyntaxError, ValueError, RecursionError):  # it may be written for a newer Python
         return []
-    return [one.handlers for one in nodes if isinstance(one, ast.Try) and _guards(one, line)][::-1]
+    tries = [one for one in nodes if isinstance(one, ast.Try | ast.TryStar)]
+    # `ast.walk` yields the outer ones first.
+    return [one.handlers for one in reversed(tries) if _guards(one, line)]
 
 
 def _is_handled(around: list[list[ast.ExceptHandler]], error: str, heading: str) -> bool:
     """Return whether a handler has caught `error`, and does not always exit."""
     for handlers in around:
-        # If it has logged the error and then raised it again, a second traceback follows.
-        if handler := next((one for one in handlers if _has_logged(one, heading)), None):
-            return not any(map(_is_exit, handler.body))
-        handler = next((one for one in handlers if _catches(one, error)), None)
-        if handler and not any(isinstance(one, ast.Raise) for one in ast.walk(handler)):
+        # If a handler logs the error and raises it again, a second traceback follows.
+        logged_by = next((one for one in handlers if _has_logged(one, heading)), None)
+        handler = logged_by or next((one for one in handlers if _catches(one, error)), None)
+        if handler and (logged_by or not _may_raise(handler)):
             return not any(map(_is_exit, handler.body))
     return False
+
+
+def _may_raise(handler: ast.ExceptHandler) -> bool:
+    return any(isinstance(one, ast.Raise) for one in ast.walk(handler))
 
 
 def _has_logged(handler: ast.ExceptHandler, heading: str) -> bool:
@@ -112,7 +117,7 @@ def _has_logged(handler: ast.ExceptHandler, heading: str) -> bool:
     return False
 
 
-def _guards(statement: ast.Try, line: int) -> bool:
+def _guards(statement: ast.Try | ast.TryStar, line: int) -> bool:
     return statement.lineno <= line <= (statement.body[-1].end_lineno or 0)
 
 
@@ -124,7 +129,7 @@ def _catches(handler: ast.ExceptHandler, error: str) -> bool:
 
 
 def _is_kind_of(error: str, handled: str) -> bool:
-    """Of an error from outside the standard library, only the name is known."""
+    """Return whether ``except handled`` catches `error`. Classes of libraries compare by name."""
     error_class, handled_class = _standard_class(error), _standard_class(handled)
     if handled_class:
         return issubclass(error_class or Exception, handled_class)
@@ -132,6 +137,7 @@ def _is_kind_of(error: str, handled: str) -> bool:
 
 
 def _standard_class(name: str) -> type | None:
+    """The name comes from a log, so nothing but the standard library may be imported for it."""
     found = getattr(builtins, name, None)
     if "." in name and name.partition(".")[0] in sys.stdlib_module_names:
         with suppress(ImportError, AttributeError, ValueError):

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from cluster.backtraces import CAUGHT_AT_TOP
+from cluster.systems.caught_at_top import mark_caught
 from cluster.systems.last_words import blamed_connection, failure_after_outage, reports_corruption
 from cluster.trace import Stopped
 from commands.campaign.systems.exit_rules import gives_up
@@ -30,7 +30,6 @@ OVERFLOW = "poll.c:3:9: runtime error: signed integer overflow"
 
 UNCAUGHT = 'Traceback (most recent call last):\n  File "w.py", line 9, in <module>\n    work()\n'
 CAUGHT = UNCAUGHT.replace("<module>", "run")
-AT_TOP = CAUGHT_AT_TOP + UNCAUGHT
 UNRETRIEVED = "ERROR:asyncio:Future exception was never retrieved\nfuture: <Future finished>\n"
 CHILD = UNCAUGHT.replace("<module>", "_bootstrap")
 
@@ -92,8 +91,6 @@ def test_an_ordinary_exit_at_a_broken_connection_is_recognised(output):
         f"{UNCAUGHT}psycopg.errors.DiskFull: could not extend file: No space left on device",
         f"{UNCAUGHT}psycopg_pool.PoolTimeout: couldn't get a connection after 30.00 sec",
         "panic: pq: the database system is starting up",
-        f"{AT_TOP}FileNotFoundError: settings.ini\nready\nthe database is away, giving up",
-        f"{AT_TOP}FileNotFoundError\nready\nserver closed the connection unexpectedly",
         "panic: etcdserver: leader changed",
         'panic: Exception (504) Reason: "channel/connection is not open"',
         "MaxRetriesPerRequestError: Reached the max retries per request limit (which is 20).",
@@ -187,12 +184,18 @@ def test_what_is_logged_around_a_crash_does_not_hide_it(before, after, error):
         "ERROR connection lost, exiting",
         "ERROR connection lost, exiting with code 1",
         "INFO Redis is down, giving up",
+        "the database is away, giving up",
+        "server closed the connection unexpectedly",
         f"ERROR no reply\n{UNCAUGHT}ConnectionResetError: 104",
     ],
 )
 def test_a_loop_at_the_top_of_a_script_may_log_a_bug_and_give_up_later(end):
-    """Its source has shown that it catches that bug."""
-    assert is_allowed(f"ERROR bad job\n{AT_TOP}KeyError: 'id'\nINFO job 4 done\n{end}\n")
+    """The same log is a crash if the script has no handler for that bug."""
+    output = f"ERROR bad job\n{UNCAUGHT}KeyError: 'id'\nINFO job 4 done\n{end}\n"
+    script = 7 * "\n" + "try:\n    work()\nexcept {}:\n    report()\n"
+
+    assert is_allowed(mark_caught(output, lambda _: script.format("KeyError")))
+    assert not is_allowed(mark_caught(output, lambda _: script.format("OSError")))
 
 
 GROUP = """
