@@ -35,16 +35,24 @@ def no_longer_offered(release):
     return set((HERE / f"offered_{release}.txt").read_text().splitlines()) - set(offered.lines())
 
 
-def missing_fields(commands, capsys, release):
-    """Run each command; return the fields of `release` that its JSON lacks, by its name."""
+def printed_json(words, capsys):
+    """Run a command, and return its JSON."""
+    run_command([*map(str, words), "--json"])
+    return json.loads(capsys.readouterr().out.splitlines()[-1])
+
+
+def fields_missing_in(objects, release):
+    """Return the fields of `release` that each JSON object lacks, by its name."""
     lines = (HERE / f"json_fields_{release}.txt").read_text().splitlines()
     recorded = dict(line.split(": ") for line in lines)
-    missing = {}
-    for name, words in commands.items():
-        run_command([*map(str, words), "--json"])
-        printed = json.loads(capsys.readouterr().out.splitlines()[-1])
-        missing[name] = set(recorded[name].split()) - set(printed)
+    missing = {name: set(recorded[name].split()) - set(found) for name, found in objects.items()}
     return {name: fields for name, fields in missing.items() if fields}
+
+
+def missing_fields(commands, capsys, release):
+    """Run each command; return the fields of `release` that its JSON lacks, by its name."""
+    printed = {name: printed_json(words, capsys) for name, words in commands.items()}
+    return fields_missing_in(printed, release)
 
 
 def read_and_render(store, plotted=None):

@@ -21,10 +21,7 @@ from signatures import PACKAGES, parameters
 from cluster.moved_names import ARGUMENTS, NAMES
 
 ROOT = Path(__file__).parents[2]
-RECORDED = [
-    Path(__file__).with_name(f"public_names_{one}.txt")
-    for one in ("1", "0c2c3e5", "620d250", "c943928d", "912d6c69", "a0d16630", "bb0d2ea6")
-]
+RECORDED = sorted(Path(__file__).parent.glob("public_names_*.txt"))
 PLAIN = re.compile(r"\w+=?$")
 
 
