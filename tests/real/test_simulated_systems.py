@@ -103,7 +103,11 @@ def test_shrinking_ends_in_one_fault_and_a_test(copied, reprise) -> None:
     code, shrunk = reprise("shrink", copied)
 
     assert (code, shrunk["faults"], shrunk["complete"]) == (0, 1, True)
-    assert 1 <= shrunk["failed"] <= shrunk["runs"] == 10, "its own seed, and nine others"
+    seeds = shrunk["test_seeds"]
+    assert seeds["others"] == {"failed": shrunk["failed"] - 1, "runs": shrunk["runs"] - 1}
+    assert seeds["others"]["runs"] >= max(9, seeds["count"])
+    assert seeds["is_enough"]
+    assert f" + {seeds['count']})" in Path(shrunk["test"]).read_text()
     scenario = tomllib.loads((copied / "shrunk/scenario.toml").read_text())
     assert [step["f"] for step in scenario["options"]["exact_operations"]] == ["add"]
     assert 'f = "power"' in Path(shrunk["test"]).read_text()

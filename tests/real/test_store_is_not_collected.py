@@ -46,7 +46,7 @@ def test_new_runs_are_left_out_without_the_plug_in(project):
     """That holds for a regression test, and for the copy of the project's own tests."""
     store = Store(unpacked_store("a0d16630", project))
     failed = next(run for run in store.runs() if run.test_name == "open")
-    test = write_test(failed, Scenario(workload="registry"), chosen_cause(failed, ""), None)
+    test = write_test(failed, Scenario(workload="registry"), chosen_cause(failed, ""))
     files = Project(root=str(store.root), main="test_own.py", files={"test_own.py": ""})
     copy_project(files, store.create("other", "now").path, like=test)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from pathlib import Path
 from typing import Final
 
@@ -11,6 +10,7 @@ import msgspec
 from commands.campaign.project.copies import relative_paths
 from commands.campaign.project.extensions import is_file as is_extension
 from commands.campaign.project.systems import is_file
+from commands.campaign.shrink.seed_count import NOT_MEASURED, seed_count
 from commands.campaign.systems.joint_scenarios import with_renamed
 from harness.checkers.signature import cause_in
 from harness.records.failure_cause import Cause, findings_of
@@ -18,10 +18,6 @@ from harness.records.project import Project, read_project
 from harness.records.shrunk import TEST_FILE, FailureRate
 from harness.scenario import Scenario, dump_scenario, with_fault_names, workloads_in
 from harness.store import RunFolder, hide_from_pytest
-
-SEEDS_MIN, SEEDS_MAX = 5, 30
-MISSED_MAX: Final = 0.01
-"""The test has so many seeds that a program with the bug passes it at most this often."""
 
 _TEST: Final = '''"""The smallest run of a failure, written by ``reprise shrink``.
 
@@ -33,6 +29,7 @@ import reprise
 FAILURE = {failure!r}
 {project}
 # The first seed has failed. An edit of the program can change what a seed does, so there are more.
+{reason}
 SEEDS = range({seed}, {seed} + {seeds})
 
 SCENARIO = {scenario}
@@ -59,22 +56,27 @@ PROJECT = reprise.find_project(__file__, {arguments})
 """
 
 
-def write_test(run: RunFolder, scenario: Scenario, cause: Cause, rate: FailureRate | None) -> Path:
+def write_test(
+    run: RunFolder, scenario: Scenario, cause: Cause, others: FailureRate = NOT_MEASURED
+) -> Path:
     """Write the test for the stored shrunk `run`, which had `scenario`, and return its file.
 
+    `others` is the failure rate with other seeds.
     People read and edit both the test and the scenario file, so these get the names of the faults.
     """
     run.write_scenario(with_fault_names(run.read_scenario()))
     project = read_project(run.path)
     arguments = [] if project is None else [project.main, project.place]
     given = ", ".join(repr(one) for one in arguments if one != ".")
+    seeds = seed_count(scenario, others)
     text = _TEST.format(
         failure=_signature(cause, run),
         project=_PROJECT.format(arguments=given) if project else "",
         folder="folder=PROJECT, " if project else "",
         of=", program in {PROJECT}" if project else "",
         seed=scenario.seed,
-        seeds=seeds_needed(rate),
+        seeds=seeds.count,
+        reason="\n".join(f"# {sentence.capitalize()}." for sentence in seeds.sentences()),
         scenario=_literal(with_fault_names(dump_scenario(_portable(scenario, project, run)))),
     )
     (file := run.path / TEST_FILE).write_text(text, encoding="utf-8")
@@ -86,14 +88,6 @@ def _signature(cause: Cause, run: RunFolder) -> str:
     """Return the signature as `run` has it: a `cause` from an earlier release lacks its message."""
     findings = findings_of(cause, run.read_results()) if run.results.exists() else []
     return (cause_in(findings[0]) if findings else cause).signature.words
-
-
-def seeds_needed(rate: FailureRate | None) -> int:
-    """Return how many seeds a test needs whose scenario fails at `rate`."""
-    if rate is None:
-        return SEEDS_MIN
-    share = (rate.failed + 1) / (rate.runs + 2)  # Laplace's rule: never 0 or 1 from a few runs
-    return min(max(math.ceil(math.log(MISSED_MAX, 1 - share)), SEEDS_MIN), SEEDS_MAX)
 
 
 def _portable(scenario: Scenario, project: Project | None, run: RunFolder) -> Scenario:

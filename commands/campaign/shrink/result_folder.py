@@ -9,6 +9,7 @@ import msgspec
 from cluster.command_name import stored_command
 from commands.campaign.run.outcome import Finished, store_run
 from commands.campaign.shrink.regression_test import write_test
+from commands.campaign.shrink.seed_count import NOT_MEASURED
 from harness.records.explanation import EXPLANATION_FILE
 from harness.records.shrunk import FailureRate, Shrunk, ShrunkFiles
 from harness.store import RunFolder, write_atomically
@@ -22,16 +23,17 @@ class ShrunkFolder(ShrunkFiles):
         finished: Finished,
         shrunk: Shrunk,
         passing: Finished | None,
-        rate: FailureRate | None = None,
+        others: FailureRate = NOT_MEASURED,
     ) -> None:
-        """Write everything but the pages; earlier results are replaced."""
+        """Write everything but the pages; earlier results are replaced.
+
+        `others` is the failure rate with other seeds.
+        """
         _replace_run(finished, self.run)
         if passing is not None:
             self.passing.mkdir(exist_ok=True)
             _replace_run(passing, RunFolder(self.passing))
-        if rate is not None:
-            rate.write(self.run)
-        write_test(self.run, finished.scenario, shrunk.cause, rate)
+        write_test(self.run, finished.scenario, shrunk.cause, others)
         write_atomically(self.about, msgspec.json.format(msgspec.json.encode(shrunk), indent=2))
 
 

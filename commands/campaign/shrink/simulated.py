@@ -48,6 +48,7 @@ from commands.campaign.shrink.passes import (
 )
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, load_count, scenario_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
+from commands.campaign.shrink.seed_count import measure_rate, other_seeds, seeds_summary
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.shrink.wording import size_words
 from commands.campaign.systems.recorded_faults import written_down
@@ -64,8 +65,8 @@ from reports.fault_counts import fault_count
 SEEDS = (1, 3)
 """Seeds for each candidate, round by round."""
 REPLAYS = 2
-RATE_SEEDS = 10
-"""Seeds with which the result is run, its own included, to measure how often it fails."""
+RATE_SEEDS_MIN = 9
+"""The fewest other seeds with which the result is run, to measure how often it fails."""
 RATE_SHARE = 0.15
 """Fraction of the budget that is kept for them."""
 AT_ONCE_MAX = 4
@@ -152,10 +153,13 @@ def shrink_simulated(
     runs += [simulate_system(best[-1].scenario) for _ in range(REPLAYS - 1) if ended == "complete"]
     end_s = 0 if ended == "interrupted" else began_s + budget_s
     result = runs[0].scenario
-    seeds = range(result.seed + 1, result.seed + RATE_SEEDS)
-    further = further_seeds(result, failure.cause, seeds=seeds, jobs=jobs, end_s=end_s)
-    alike = [True, *(outcome == "alike" for _, outcome in further)]
-    rate = FailureRate(sum(alike), len(alike))
+    further = further_seeds(
+        result, failure.cause, seeds=other_seeds(result), jobs=jobs, end_s=end_s
+    )
+    with closing(further):
+        failures = (outcome == "alike" for _, outcome in further)
+        show = partial(progress, len(candidates.known))
+        others, is_interrupted = measure_rate(result, failures, show, RATE_SEEDS_MIN)
     shrunk = Shrunk(
         run=str(failure.run.path),
         cause=failure.cause,
@@ -168,15 +172,18 @@ def shrink_simulated(
         identical=sum(run.results.fingerprint == best[-1].results.fingerprint for run in runs),
         sibling=None,
     )
-    folder.write(runs[0], shrunk, None, rate)
+    folder.write(runs[0], shrunk, None, others)
+    rate = FailureRate(others.failed + 1, others.runs + 1)  # replay counts its own seed too
+    rate.write(folder.run)
     measured = msgspec.structs.asdict(rate)
     needed = note_needed_faults(folder.run, result, failure.cause, is_complete=shrunk.complete)
     return {
         **summary_of(shrunk, folder),
         **measured,
+        **seeds_summary(result, others),
         "load_operations": load_count(runs[0].history),
         "needed_faults": needed,
-        "interrupted": ended == "interrupted",
+        "interrupted": is_interrupted or ended == "interrupted",
     }
 
 

@@ -10,8 +10,10 @@ import math
 import shlex
 import shutil
 import time
-from collections.abc import Callable, Mapping
-from contextlib import closing
+from collections.abc import Callable, Generator, Mapping
+from contextlib import closing, suppress
+from functools import partial
+from itertools import takewhile
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -29,11 +31,12 @@ from commands.campaign.shrink.first_guesses import blamed_scenarios, clue_of, cu
 from commands.campaign.shrink.needed_faults import note_needed_faults
 from commands.campaign.shrink.recorded_schedule import client_invocations, load_count
 from commands.campaign.shrink.regression_test import write_test
+from commands.campaign.shrink.seed_count import measure_rate, other_seeds, seeds_summary
 from commands.campaign.shrink.smaller_scenarios import size_of
 from commands.campaign.shrink.trials import PROOF_MIN, Tally, Trials, is_proved
-from commands.campaign.shrink.wording import load_lines, needed_lines
+from commands.campaign.shrink.wording import load_lines, needed_lines, seed_lines
 from commands.campaign.systems.repeats import IN_PROGRESS, Failure, Repeater
-from harness.errors import UserMistake
+from harness.errors import RunFailed, UserMistake
 from harness.records.failure_cause import Cause
 from harness.records.shrunk import FailureRate, shrunk_run
 from harness.scenario import Known, Scenario, load_scenario
@@ -115,9 +118,11 @@ class _Shrinking:
         trials, end_s = self._trials, time.time() + budget_s
         with closing(executor_for(jobs, preload=[__name__])) as executor:
             try:
-                while not (self.is_interrupted or is_interrupted()) and self.used_s < budget_s:
+                while self._may_go_on(budget_s):
                     while executor.has_room() and (tally := trials.begin(budget_s - self.used_s)):
-                        executor.start((tally, self._clock()), self._order(tally, end_s).run)
+                        is_new = tally not in self._stored
+                        order = self._order(tally.scenario, end_s, stores_failure=is_new)
+                        executor.start((tally, self._clock()), order.run)
                     if not executor.running:
                         break
                     self._note(executor.wait())
@@ -127,6 +132,13 @@ class _Shrinking:
                 last = executor.stop(STOP_S)
             self._note(last)
         self.is_interrupted |= is_interrupted()
+
+    def measure(self, scenario: Scenario, budget_s: float, jobs: int) -> FailureRate:
+        """Return how often `scenario` fails with other seeds, in what is left of the budget."""
+        with closing(self._failures_of_other_seeds(scenario, budget_s, jobs)) as failures:
+            measurement = measure_rate(scenario, failures, partial(self._progress, self.tried))
+        self.is_interrupted |= measurement.is_interrupted or is_interrupted()
+        return measurement.others
 
     def keep(self, tally: Tally, folder: RunFolder) -> None:
         """Move a failed run of `tally` to `folder`, in place of an earlier one."""
@@ -143,16 +155,42 @@ class _Shrinking:
         for path in {*self._folder.glob("*")} - named if named else [self._folder]:
             shutil.rmtree(path, ignore_errors=True)
 
-    def _order(self, tally: Tally, end_s: float) -> _Order:
+    def _may_go_on(self, budget_s: float) -> bool:
+        return not (self.is_interrupted or is_interrupted()) and self.used_s < budget_s
+
+    def _failures_of_other_seeds(
+        self, scenario: Scenario, budget_s: float, jobs: int
+    ) -> Generator[bool]:
+        end_s = time.time() + budget_s - self.used_s
+        last_start_s = budget_s - self._trials.run_s(Tally(scenario))
+        seeds = takewhile(lambda _: self._may_go_on(last_start_s), other_seeds(scenario))
+        waiting = (msgspec.structs.replace(scenario, seed=seed) for seed in seeds)
+        # A system that no longer starts ends the measurement, but must not cost the result.
+        with (
+            closing(executor_for(jobs, preload=[__name__])) as executor,
+            suppress(OutOfTime, RunFailed),
+        ):
+            try:
+                while self._may_go_on(budget_s):
+                    while executor.has_room() and (seeded := next(waiting, None)):
+                        executor.start(None, self._order(seeded, end_s, stores_failure=False).run)
+                    if not executor.running:
+                        break
+                    runs: list[_Ran] = [outcome.result() for outcome in executor.wait()]
+                    yield from (ran.alike for ran in runs if ran.alike is not None)
+            finally:
+                executor.stop(STOP_S)
+
+    def _order(self, scenario: Scenario, end_s: float, *, stores_failure: bool) -> _Order:
         self._begun += 1
         return _Order(
-            scenario=tally.scenario,
+            scenario=scenario,
             cause=self._failure.cause,
             reach=self._failure.reach,
             project=project_folders(),
             base=self._folder / str(self._begun),
             end_s=end_s,
-            stores_failure=tally not in self._stored,
+            stores_failure=stores_failure,
         )
 
     def _note(self, outcomes: list[Outcome]) -> None:
@@ -192,12 +230,16 @@ def shrink_system(
     clue = clue_of(failure.cause, failure.run.read_results(), history)
     guesses = blamed_scenarios(failure.scenario, history, clue)
     trials = Trials(failure.scenario, [*guesses, cut_scenario(failure.scenario, clue)], earlier)
+    jobs = 1 if failure.scenario.world == "ssh" else jobs  # one set of hosts
     with deferring_interrupts(), closing(_Shrinking(failure, trials, progress, clock)) as shrinking:
-        shrinking.run(budget_s, 1 if failure.scenario.world == "ssh" else jobs)  # one set of hosts
+        shrinking.run(budget_s, jobs)
         result = trials.result()
         if result and (not earlier or is_proved(result.failed, result.runs)):
             shrinking.keep(result, folder)
-            return _written(failure, folder, result, trials, shrinking)
+            others = shrinking.measure(result.scenario, budget_s, jobs)
+            test = write_test(folder, result.scenario, failure.cause, others)
+            summary = _written(failure, folder, result, trials, shrinking)
+            return {**summary, "test": str(test), **seeds_summary(result.scenario, others)}
     if shrinking.is_interrupted:
         raise KeyboardInterrupt
     raise UserMistake(_why_nothing(trials, shrinking, folder if earlier else failure.run))
@@ -206,10 +248,9 @@ def shrink_system(
 def _written(
     failure: Failure, folder: RunFolder, result: Tally, trials: Trials, shrinking: _Shrinking
 ) -> dict[str, Any]:
-    """Add the rate, the test and the needed faults to the run in `folder`; return the summary."""
+    """Add the rate and the needed faults to the run in `folder`; return the summary."""
     scenario, proved = result.scenario, is_proved(result.failed, result.runs)
-    (rate := FailureRate(result.failed, result.runs)).write(folder)
-    test = write_test(folder, scenario, failure.cause, rate)
+    FailureRate(result.failed, result.runs).write(folder)
     faults = fault_count(folder.read_results())
     is_complete = proved and result is trials.smallest and not trials.undecided()
     # A smaller scenario that has failed only now and then shows that its faults are enough.
@@ -233,7 +274,6 @@ def _written(
         "runs": result.runs,
         "proved": proved,
         "scenario": str(folder.scenario),
-        "test": str(test),
         "report": str(folder.report),
     }
 
@@ -299,6 +339,7 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
             *load_lines(summary["after"]["operations"], summary["load_operations"]),
             *needed_lines(summary),
             f"  {summary['failed']} of {summary['runs']} runs failed",
+            *seed_lines(summary),
             f"  scenario:  {summary['scenario']}",
             f"  test:      {summary['test']}",
             f"  report:    {summary['report']}",

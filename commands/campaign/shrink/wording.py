@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+import msgspec
+
+from commands.campaign.shrink.seed_count import SeedCount
 from harness.records.failure_cause import Cause
 from reports.wording import counted
 
@@ -28,6 +31,14 @@ def needed_lines(summary: Mapping[str, Any]) -> list[str]:
     return [f"  it needs {fault}" for fault in summary.get("needed_faults", ())]
 
 
+def seed_lines(summary: Mapping[str, Any]) -> list[str]:
+    """Return the lines that say how many seeds the test has, and why."""
+    if "test_seeds" not in summary:
+        return []
+    seeds = msgspec.convert(summary["test_seeds"], SeedCount)
+    return [f"  {sentence}" for sentence in seeds.sentences()]
+
+
 def describe_shrunk(summary: Mapping[str, Any]) -> str:
     """Return the summary of a shrunk run as text."""
     before = summary["before"]
@@ -46,11 +57,7 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
         *load_lines(summary["operations"], summary.get("load_operations")),
         *needed_lines(summary),
         f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",
-        *(
-            [f"  {summary['failed']} of {summary['runs']} seeds failed"]
-            if summary.get("runs")
-            else []
-        ),
+        *seed_lines(summary),
         f"  scenario: {summary['scenario']}",
         f"  test:     {summary['test']}",
         f"  page:     {summary['page']}",

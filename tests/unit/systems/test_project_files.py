@@ -17,12 +17,11 @@ from commands.campaign.project.keeping import Used, keep_project
 from commands.campaign.project.libraries import library_hashes
 from commands.campaign.project.lookup import find_project
 from commands.campaign.project.systems import absolute_paths
-from commands.campaign.shrink.regression_test import seeds_needed, write_test
+from commands.campaign.shrink.regression_test import write_test
 from harness.errors import UserMistake
 from harness.records.failure_cause import Cause
 from harness.records.night_folder import NightFolder
 from harness.records.project import read_project
-from harness.records.shrunk import FailureRate
 from harness.scenario import Scenario, dump_scenario
 from harness.store import NotARunFolder, RunFolder
 
@@ -249,16 +248,10 @@ def test_any_text_makes_a_test_that_is_python(tmp_path, text) -> None:
     run = stored(tmp_path / "DOM\\user", run=tmp_path / "DOM\\user/run")
     scenario = Scenario(workload="set", system="/x/db.toml", options={"o": text})
 
-    source = write_test(run, scenario, Cause(text, text), None).read_text()
+    source = write_test(run, scenario, Cause(text, text)).read_text()
 
     assert ast.parse(source).body
     assert 'system = "./db.toml"' in source
-
-
-@pytest.mark.parametrize(("failed", "seeds"), [(10, 5), (3, 12), (0, 30)])
-def test_a_rare_failure_gets_more_seeds(failed, seeds) -> None:
-    """So many that the bug passes them about once in a hundred times."""
-    assert seeds_needed(FailureRate(failed, 10)) == seeds
 
 
 def test_a_package_of_python_has_one_hash(tmp_path) -> None:

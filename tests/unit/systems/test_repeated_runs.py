@@ -235,6 +235,21 @@ def test_shrinking_leaves_the_fault_that_matters(failed_run: RunFolder, system: 
     assert 'system = "redis"' in scenario
 
 
+@pytest.mark.parametrize(
+    ("every", "count", "words"),
+    [(1, 6, "6 of 6 other seeds failed"), (15, 30, "the failure is too rare")],
+)
+def test_other_seeds_decide_how_many_the_test_gets(failed_run, system, every, count, words) -> None:
+    """The proof says nothing about them, since all its runs have one seed."""
+    system(lambda scenario: scenario.seed % every == 0)
+
+    summary = shrunk(failed_run)
+
+    assert (summary["failed"], summary["runs"]) == (PROOF, PROOF)
+    assert f"SEEDS = range(0, 0 + {count})" in Path(summary["test"]).read_text()
+    assert words in describe_shrunk(summary)
+
+
 @pytest.mark.parametrize("kept", [[0], [1], [2], [0, 1], [0, 2], [1, 2]])
 def test_each_of_three_faults_is_tried_alone_and_left_out_alone(kept: list[int]) -> None:
     """Whichever of them a failure needs, one step leads there."""
