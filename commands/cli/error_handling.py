@@ -105,8 +105,12 @@ class _Commands(Group):
 )
 @click.version_option(VERSION, prog_name="reprise", message="%(prog)s %(version)s")
 def _reprise() -> None:
-    """Inject faults into a database or an application, and check from the history whether it keeps
-    its guarantees.
+    """Crash the nodes of a Raft cluster, and check that replays of an equal epoch change nothing,
+    that rollbacks halt, and that synced writes survive. The command run does that if it gets no
+    arguments.
+
+    Or inject faults into your own database or application, and check from the history whether it
+    keeps its guarantees.
     """
 
 

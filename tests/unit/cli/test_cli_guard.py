@@ -137,11 +137,12 @@ def test_wrong_arguments_are_one_line(
 
 
 def test_help_and_version_are_no_errors(capsys: pytest.CaptureFixture[str]) -> None:
-    """--help names every command, and both end with 0."""
+    """--help names Raft and every command, and both end with 0."""
     assert main(["--help"]) == 0
     assert main(["--version"]) == 0
 
     output = capsys.readouterr().out
+    assert "Raft cluster" in output
     assert all(f"  {name} " in output for name in error_handling.COMMANDS)
 
 
