@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import re
 import shutil
+import unicodedata
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -294,7 +295,7 @@ class Store:
 
 def check_folder_name(what: str, name: str) -> None:
     """Raise UserMistake if `name`, which is a `what`, cannot name a folder of a store."""
-    if not _NAME.match(name) or name == _LATEST or len(name) > _GIVEN_NAME_MAX:
+    if not _can_name_a_folder(name):
         raise UserMistake(
             f"the {what} {name!r} cannot name a folder of the store; allowed are up to "
             f"{_GIVEN_NAME_MAX} letters, digits and . _ + - (not as the first character), "
@@ -303,8 +304,17 @@ def check_folder_name(what: str, name: str) -> None:
 
 
 def folder_name(text: str) -> str:
-    """Return a test name that is like `text`, such as the name of a user's file."""
-    return re.sub(r"[^A-Za-z0-9._+-]+", "-", text).lstrip("._+-")[:_NAME_MAX] or "run"
+    """Return a test name that is like `text`, such as the name of a scenario or a user's file."""
+    if _can_name_a_folder(text):
+        return text
+    letters = unicodedata.normalize("NFKD", text)
+    unaccented = "".join(letter for letter in letters if not unicodedata.combining(letter))
+    name = re.sub(r"[^A-Za-z0-9._+-]+", "-", unaccented).strip("._+-")[:_NAME_MAX] or "run"
+    return f"{name}-run" if name == _LATEST else name
+
+
+def _can_name_a_folder(name: str) -> bool:
+    return bool(_NAME.match(name)) and name != _LATEST and len(name) <= _GIVEN_NAME_MAX
 
 
 def _remove_tree(folder: Path) -> None:

@@ -31,7 +31,7 @@ from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.watching import SEEN, seen_in_short_run
 from harness.errors import UserMistake
 from harness.scenario import Scenario, workloads_in
-from harness.store import RunFolder, check_folder_name, folder_name
+from harness.store import RunFolder, folder_name
 
 RATE_HZ: Final = 200.0
 SIMULATED_RATE_HZ: Final = 50.0
@@ -87,7 +87,6 @@ class SystemUnderTest(Subject):
         return dict(absolute_paths(options, folder))
 
     def check(self, scenario: Scenario) -> None:
-        check_folder_name("scenario's name", self.run_name(scenario))
         with offering_another_world(scenario, try_system):
             check_system(scenario, self._kind(scenario))
 
@@ -124,7 +123,7 @@ class SystemUnderTest(Subject):
         if system == "system":  # the usual name of the file says nothing
             with suppress(UserMistake):  # an edit during a search must not lose its failure
                 system = name_of(self._kind(scenario))
-        return scenario.name or folder_name(f"{workloads}-{system}")
+        return folder_name(scenario.name or f"{workloads}-{system}")
 
     def describe_nodes(self, scenario: Scenario) -> str:
         return scenario.system

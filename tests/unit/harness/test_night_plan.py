@@ -54,6 +54,13 @@ def test_a_workload_gets_the_usual_size_and_the_changes() -> None:
     assert step.fresh
 
 
+def test_the_scenario_of_an_entry_may_have_a_space_in_its_name() -> None:
+    """It keeps that name."""
+    [step] = load_plan(entry('run = "set"\nscenario.name = "bank transfers"'), ABOUT).steps
+
+    assert step.scenarios[0].name == "bank transfers"
+
+
 def test_a_scenario_file_goes_through_its_worlds() -> None:
     """The same file in each world of the list."""
     text = entry('run = "a2-rollback-halts.toml"\nworlds = ["sim", "local"]')
@@ -92,12 +99,6 @@ def test_an_entry_gets_new_seeds_unless_one_is_named(keys: str, in_file: str, fr
         (entry('search = "set"\nscenario = { rat = 3 }'), "did you mean 'rate'?"),
         (entry('search = "set"\nscenario = { rate = "fast" }'), "scenario.rate: 'fast' is not"),
         (entry('search = "set"\nscenario = { options = { keyz = 3 } }'), "no option 'keyz'"),
-        (entry('run = "set"\nscenario = { name = "bank transfers" }'), "cannot name a folder"),
-        (entry(f'run = "set"\nscenario.name = "{"long" * 60}"'), "cannot name a folder"),
-        (
-            entry('search = "set"\nscenario = { system = "redis", name = "latest" }'),
-            "entries[0] 'one': the scenario's name 'latest' cannot name a folder",
-        ),
         (entry('run = "set"\nworlds = ["mars"]'), "world: 'mars' is unknown"),
         (
             entry('run = "set"\nworlds = ["local"]\nscenario = { nemesis = ["disk"] }'),

@@ -24,7 +24,7 @@ from commands.campaign.run.places import PLACES, Needs, Say
 from commands.campaign.subjects.interface import Subject
 from commands.campaign.subjects.reference.searching import ReferenceSearching
 from harness.scenario import Scenario
-from harness.store import RunFolder, check_folder_name, folder_name
+from harness.store import RunFolder, folder_name
 
 USUAL: Final[dict[str, dict[str, Any]]] = {
     "sim": {"nodes": 5, "concurrency": 5, "rate": 20.0, "time_limit_s": 6.0},
@@ -66,7 +66,6 @@ class ReferenceCluster(Subject):
         return {**self._sizes.get(world, {}), **({"nodes": hosts} if hosts else {})}
 
     def check(self, scenario: Scenario) -> None:
-        check_folder_name("scenario's name", self.run_name(scenario))
         check_requirements(scenario)
 
     def needs(self, scenario: Scenario, say: Say) -> Needs:
@@ -80,7 +79,7 @@ class ReferenceCluster(Subject):
         )
 
     def run_name(self, scenario: Scenario) -> str:
-        return scenario.name or folder_name(Path(scenario.workload).stem)
+        return folder_name(scenario.name or Path(scenario.workload).stem)
 
     def describe_nodes(self, scenario: Scenario) -> str:
         nodes_are = "simulated nodes" if scenario.simulated else PLACES[scenario.world].nodes_are
