@@ -21,6 +21,8 @@ SEEDS_MIN: Final = 5
 REFERENCE_SEEDS_MAX: Final = 500
 SIMULATED_SEEDS_MAX: Final = 100
 REAL_SEEDS_MAX: Final = 30
+UNMEASURED_SEEDS: Final = 30
+"""Without a rate, shrinking has ended early, and its scenario may still be slow."""
 
 MISSED_MAX: Final = 0.01
 """A test that may pass more often than this, although the bug is there, gets a warning."""
@@ -49,7 +51,7 @@ class SeedCount(msgspec.Struct, frozen=True, kw_only=True):
             advice = "the rate is uncertain; shrink again with a longer --budget to measure it"
         else:
             advice = "the failure is too rare for a test; confirm a fix with reprise search"
-        return [reason, "warning: that is the limit, and all may pass despite the bug", advice]
+        return [reason, "warning: all of them may pass despite the bug", advice]
 
 
 class Measurement(NamedTuple):
@@ -61,6 +63,8 @@ class Measurement(NamedTuple):
 
 def seed_count(scenario: Scenario, others: FailureRate) -> SeedCount:
     """Return how many seeds the test of `scenario` gets. Few measured runs make them more."""
+    if not others.runs:
+        return SeedCount(count=UNMEASURED_SEEDS, others=others, is_enough=False)
     needed = clean_runs_needed(others.failed, others.runs, CONFIDENCE)
     count = min(max(needed, SEEDS_MIN), _seeds_max(scenario))
     missed = chance_of_missing(others.failed, others.runs, count)

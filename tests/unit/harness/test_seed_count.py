@@ -69,18 +69,18 @@ def test_an_interrupt_keeps_what_was_measured():
     ("scenario", "others", "count", "advice"),
     [
         (CLUSTER, FailureRate(2, 500), 500, "too rare"),
-        (CLUSTER, FailureRate(0, 0), 500, "longer --budget"),
+        (CLUSTER, FailureRate(0, 0), 30, "longer --budget"),
         (SIMULATED, FailureRate(0, 100), 100, "too rare"),
         (REAL, FailureRate(1, 9), 30, "longer --budget"),
     ],
 )
 def test_a_test_with_too_few_seeds_says_so(tmp_path, scenario, others, count, advice):
-    """It has as many as its world allows, and advises what to do."""
+    """Its seeds are bounded, and it advises what to do."""
     run = RunFolder(tmp_path)
     run.write_scenario(dump_scenario(scenario))
 
     test = write_test(run, scenario, Cause("set", "lost"), others)
 
     assert runpy.run_path(str(test))["SEEDS"] == range(scenario.seed, scenario.seed + count)
-    assert "all may pass despite the bug" in test.read_text()
+    assert "all of them may pass despite the bug" in test.read_text()
     assert advice in test.read_text()
