@@ -13,13 +13,12 @@ import msgspec
 
 from harness.records.confidence import chance_of_missing, clean_runs_needed
 from harness.records.shrunk import FailureRate
-from harness.scenario import REFERENCE, Scenario
+from harness.scenario import Scenario
 from reports.wording import counted
 
 SEEDS_MIN: Final = 5
 # Once the bug is fixed, the test runs all its seeds. So the slower a run is, the fewer it gets.
-REFERENCE_SEEDS_MAX: Final = 500
-SIMULATED_SEEDS_MAX: Final = 100
+SIMULATED_SEEDS_MAX: Final = 200
 REAL_SEEDS_MAX: Final = 30
 UNMEASURED_SEEDS: Final = 30
 """Without a rate, shrinking has ended early, and its scenario may still be slow."""
@@ -106,6 +105,4 @@ def measure_rate(
 
 
 def _seeds_max(scenario: Scenario) -> int:
-    if not scenario.simulated:
-        return REAL_SEEDS_MAX
-    return REFERENCE_SEEDS_MAX if scenario.system == REFERENCE else SIMULATED_SEEDS_MAX
+    return SIMULATED_SEEDS_MAX if scenario.simulated else REAL_SEEDS_MAX

@@ -51,8 +51,8 @@ def test_a_rare_failure_is_measured_for_longer():
     """The seed of the shrunk run is not among those that are tried."""
     assert measured(repeat(True)).others == FailureRate(6, 6)
     assert measured(cycle([False] * 9 + [True])).others.failed >= 8
-    assert measured(repeat(False)).others == FailureRate(0, 500)
-    assert other_seeds(CLUSTER) == range(8, 508)
+    assert measured(repeat(False)).others == FailureRate(0, 200)
+    assert other_seeds(CLUSTER) == range(8, 208)
 
 
 def test_an_interrupt_keeps_what_was_measured():
@@ -68,9 +68,9 @@ def test_an_interrupt_keeps_what_was_measured():
 @pytest.mark.parametrize(
     ("scenario", "others", "count", "advice"),
     [
-        (CLUSTER, FailureRate(2, 500), 500, "too rare"),
+        (CLUSTER, FailureRate(2, 200), 200, "too rare"),
         (CLUSTER, FailureRate(0, 0), 30, "longer --budget"),
-        (SIMULATED, FailureRate(0, 100), 100, "too rare"),
+        (SIMULATED, FailureRate(0, 200), 200, "too rare"),
         (REAL, FailureRate(1, 9), 30, "longer --budget"),
     ],
 )
