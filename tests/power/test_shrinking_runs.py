@@ -120,7 +120,7 @@ def test_interrupted_shrinking_continues_to_the_same_result(run: Path, whole: Pa
 
     assert (first["interrupted"], first["complete"], first["tried"]) == (True, False, 25)
     assert second["complete"]
-    assert len(made) == at_once.read().tried - 25
+    assert max(made) == at_once.read().tried - 25
     assert Path(second["scenario"]).read_text() == at_once.run.read_scenario()
 
 
@@ -139,6 +139,21 @@ def test_shrinking_leaves_a_run_that_replays_and_a_page(whole: Path) -> None:
     assert "became leader of term" in page
     assert "100 of 100 replays were identical" in page
     assert "window.REPRISE" in folder.run.report.read_text()
+
+
+def test_the_written_test_rests_on_the_rate_of_other_seeds(whole: Path) -> None:
+    """The rate is counted again here, without the seed of the shrunk run."""
+    folder = ShrunkFolder(open_run(whole))
+    scenario, cause = load_scenario(folder.run.read_scenario(), known()), folder.read().cause
+    text = folder.test.read_text()
+    [numbers] = re.findall(r"# (\d+) of (\d+) other seeds failed.* (\d+) seeds", text)
+    failed, runs, count = map(int, numbers)
+    seeds = range(scenario.seed + 1, scenario.seed + 1 + runs)
+    results = [simulate(msgspec.structs.replace(scenario, seed=seed)).results for seed in seeds]
+
+    assert sum(cause in causes_of(result) for result in results) == failed
+    assert (1 - failed / runs) ** count < 0.01
+    assert f"SEEDS = range({scenario.seed}, {scenario.seed} + {count})" in text
 
 
 def run_test(text: str, store: Path) -> None:

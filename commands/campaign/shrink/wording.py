@@ -33,8 +33,6 @@ def needed_lines(summary: Mapping[str, Any]) -> list[str]:
 
 def seed_lines(summary: Mapping[str, Any]) -> list[str]:
     """Return the lines that say how many seeds the test has, and why."""
-    if "test_seeds" not in summary:
-        return []
     seeds = msgspec.convert(summary["test_seeds"], SeedCount)
     return [f"  {sentence}" for sentence in seeds.sentences()]
 

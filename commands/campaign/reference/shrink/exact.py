@@ -2,8 +2,9 @@
 by replays.
 
 The run is written down exactly (`recorded_schedule`), reduced as long as it fails alike
-(`minimiser`, `candidates`), given an end (`closing`), repeated up to `REPLAYS` times,
-and compared with the closest passing run. An interrupted job continues at the next call.
+(`minimiser`, `candidates`), given an end (`closing`), tried with other seeds (`seed_count`),
+repeated up to `REPLAYS` times, and compared with the closest passing run. An interrupted job
+continues at the next call.
 """
 
 from __future__ import annotations
@@ -12,11 +13,14 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
+from itertools import takewhile
 from typing import Any
+
+import msgspec
 
 from commands.campaign.reference.code_places import with_code_places
 from commands.campaign.reference.recorded_run import recorded_plan, schedule_of
-from commands.campaign.reference.shrink.candidates import Candidates, needs_bug
+from commands.campaign.reference.shrink.candidates import Candidates, fails_alike, needs_bug
 from commands.campaign.reference.shrink.closest_passing_run import find_closest_passing_run
 from commands.campaign.reference.shrink.closing import closed
 from commands.campaign.reference.shrink.known_answers import KnownResults, code_version
@@ -29,9 +33,16 @@ from commands.campaign.shrink.minimiser import minimise
 from commands.campaign.shrink.passes import with_seeds
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
+from commands.campaign.shrink.seed_count import (
+    Measurement,
+    measure_rate,
+    other_seeds,
+    seeds_summary,
+)
 from commands.campaign.shrink.wording import size_words
+from harness.records.failure_cause import Cause
 from harness.records.shrunk import Shrunk
-from harness.scenario import Known, load_scenario
+from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 from reports.fault_counts import fault_count
 
@@ -43,8 +54,11 @@ FIRST_SEEDS = 32
 of its own in simulation.
 """
 
-PROOF_SHARE = 0.2
-"""Fraction of the budget that is kept for replays and the closest passing run."""
+PROOF_SHARE = 0.3
+"""Fraction of the budget that is kept for other seeds, replays and the closest passing run."""
+
+REPLAY_SHARE = 0.1
+"""Fraction of the budget that the other seeds leave for the latter two."""
 
 
 def shrink(
@@ -89,6 +103,13 @@ def shrink(
     schedule = closed([schedule, *failing], cause, seeded=seeded)
     finished = simulate(scenario_of(schedule))
     interrupted = ended == "interrupted"
+    measurement = _try_other_seeds(
+        finished.scenario,
+        cause,
+        over=lambda: interrupted or over(1 - REPLAY_SHARE),
+        progress=partial(progress, candidates.tried),
+    )
+    interrupted |= measurement.is_interrupted
     replays, identical = _replays(finished, lambda: interrupted or over(1.0))
     sibling = find_closest_passing_run(schedule, finished, lambda: interrupted or over(1.0))
     shrunk = Shrunk(
@@ -103,8 +124,11 @@ def shrink(
         identical=identical,
         sibling=sibling[0] if sibling else None,
     )
-    folder.write(with_code_places(finished), shrunk, sibling[1] if sibling else None)
-    return {**summary_of(shrunk, folder), "interrupted": interrupted}
+    folder.write(
+        with_code_places(finished), shrunk, sibling[1] if sibling else None, measurement.others
+    )
+    seeds = seeds_summary(finished.scenario, measurement.others)
+    return {**summary_of(shrunk, folder), **seeds, "interrupted": interrupted}
 
 
 def _reduce(
@@ -128,6 +152,15 @@ def _reduce(
     if guess := candidates.first(guesses(failing, clue)):
         on_failing(failing := guess)
     minimise(failing, candidates.first, on_failing)
+
+
+def _try_other_seeds(
+    scenario: Scenario, cause: Cause, over: Callable[[], bool], progress: Callable[[str], None]
+) -> Measurement:
+    """Measure how often `scenario` fails for `cause` with other seeds, until the time is `over`."""
+    seeds = takewhile(lambda _: not over(), other_seeds(scenario))
+    failures = (fails_alike(msgspec.structs.replace(scenario, seed=seed), cause) for seed in seeds)
+    return measure_rate(scenario, failures, progress)
 
 
 def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:
