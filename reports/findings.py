@@ -88,6 +88,7 @@ _SHOWN_FIELDS: Final = frozenset(
         "is_latent",
         "follows",
         "meaning",
+        "guarantee",
         "stays_down",
         "is_stuck",
         "advice",

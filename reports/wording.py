@@ -95,6 +95,8 @@ _FAULTS: Final = {
 }
 
 _FACT_NAMES: Final = {
+    "acked_before_crash": "writes acknowledged before a crash",
+    "acked_before_majority_power_loss": "writes acknowledged before a majority lost power",
     "acked_sync_writes": "acknowledged synced writes",
     "collisions_halted": "starts of replicas that halted at a collision",
     "crash_points_hit": "faults at crash points",
@@ -112,6 +114,8 @@ _FACT_NAMES: Final = {
     "replayed_older_epochs": "replays of an older epoch",
     "rollbacks_halted": "starts of replicas that halted at a rollback",
     "rollback_replicas": "replicas that halted at a rollback",
+    "rollback_replicas_again": "replicas that halted at a rollback again after a restart",
+    "rollbacks_by_kind": "rollbacks that halted a replica",
 }
 """The facts whose names do not say what they count."""
 

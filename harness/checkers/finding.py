@@ -20,6 +20,8 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     """A sentence that is shown in place of that line."""
     meaning: str = ""
     """The guarantee or property that it has broken, such as ``synced writes must survive``."""
+    guarantee: str = ""
+    """The words of the tick that it takes away, unless that is its checker's only one."""
     advice: str = ""
     """Of a wait in vain: the option with which Reprise waits longer."""
 

@@ -7,7 +7,8 @@ the run planted one (``plan.poison`` in the results).
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from cluster.trace import Event, Halted
+from cluster.trace import Event
+from harness.checkers.reference.registry.halts import completed_halts
 from harness.checkers.reference.registry.reference_model import (
     HALT_KINDS,
     Expectation,
@@ -26,7 +27,7 @@ def planned_halts(results: Mapping[str, Any], trace: Sequence[Event]) -> list[Pl
     if poison == "none":
         return []
     planned = []
-    halts = [event for event in trace if type(event) is Halted]
+    halts = completed_halts(trace)
     for group, model in reference_registries(trace).items():
         halt = model.halt
         if halt is None or HALT_KINDS.get(halt.error_class) != poison:

@@ -90,5 +90,5 @@ def test_without_mounted_disks_the_ticks_say_what_was_taken_on_trust(variable, t
     code, output = run(tmp_path, **{variable: "/nowhere"})
 
     assert code == 0, output
-    assert "1 of 1 at all restarts, and 0 of an older epoch; 1 taken on trust" in output
-    assert "the fsyncs of 2 taken on trust" in output
+    assert "1 of 1; 1 replay of any epoch taken on trust" in output
+    assert "the fsyncs of 2 writes taken on trust" in output

@@ -21,7 +21,7 @@ from harness.checkers.checker import Verdict
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import moment, signed_causes
 from harness.checkers.invariant_names import CODES
-from harness.checkers.reference.meanings import meaning_of
+from harness.checkers.reference.meanings import GUARANTEE_OF_RULE, meaning_of
 from harness.checkers.signature import Cause, cause_in
 from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Traits
@@ -60,6 +60,8 @@ def explain_findings(
         if verdict.valid is False:
             for found in map(Finding.of, verdict.evidence):
                 found["meaning"] = meaning_of(name, found)
+                if found.invariant in GUARANTEE_OF_RULE:
+                    found["guarantee"] = GUARANTEE_OF_RULE[found.invariant]
     _mark_followers(verdicts, traits, trace)
 
 

@@ -54,6 +54,13 @@ _OF_CHECKERS: Final = {
 }
 """For the rules that have no row above."""
 
+SYNCED_WRITES: Final = "synced writes survived"
+"""The words of that guarantee's tick."""
+GUARANTEE_OF_RULE: Final = {"commit by quorum": SYNCED_WRITES}
+"""Rules of Raft that break the tick of another checker: what a leader commits is acknowledged, so a
+majority must have it on disk.
+"""
+
 
 def meaning_of(checker: str, found: Finding) -> str:
     """Return the rule that a finding has broken; ``""`` for a checker that is not ours."""

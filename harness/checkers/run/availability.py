@@ -25,6 +25,8 @@ CATCH_UP = "catch-up"
 """The nemesis operation that waits until the cluster has caught up."""
 LAST_WRITE = "last-write"
 """The nemesis operation that writes to each Raft group after the final operations."""
+RESTART_HALTED = "restart-halted"
+"""The nemesis operation that waits for the halts after a poison, and restarts the nodes."""
 
 
 def recovery_limit_ns(first_start_ns: int) -> int:

@@ -2,7 +2,9 @@
 
 import json
 
+import pytest
 from checker_traces import TraceBuilder, history, invariants, registration
+from msgspec.structs import replace
 
 from cluster.reference.encryption.registry_rows import registry_key
 from cluster.trace import FalseClaim, Fault, Installed
@@ -41,6 +43,36 @@ def test_acknowledged_operations_that_are_in_the_log_are_valid():
     assert verdict.valid is True, verdict.evidence
     assert verdict.facts["acked_sync_writes"] == 2
     assert verdict.facts["lost_sync_writes"] == 0
+
+
+@pytest.mark.parametrize(
+    ("steps", "before_crash", "before_majority"),
+    [
+        ("write", 0, 0),
+        ("power n1, power n2, start n1, start n2, write", 0, 0),
+        ("write, power n1, power n2", 0, 0),
+        ("write, kill n1, kill n2, start n1, start n2", 1, 0),
+        ("write, power n1, start n1, power n2, start n2", 1, 0),
+        ("power n1, write, power n2, start n1, start n2", 1, 0),
+        ("write, power n1, power n2, start n1, start n2", 1, 1),
+    ],
+)
+def test_a_write_has_survived_only_the_crashes_after_it(steps, before_crash, before_majority):
+    """A majority must be without power at once, and a crashed node must have started again."""
+    builder = written()
+    for action, _, node in (step.partition(" ") for step in steps.split(", ")):
+        if action == "write":
+            at_ns = builder.events[-1].at_ns + 1
+            write = [replace(operation, time_ns=at_ns) for operation in history(*WRITE)]
+        elif action == "start":
+            builder.start(node, have=2)
+        else:
+            builder.stop(node, action)
+
+    facts = Durability().check(builder.run(write, None)).facts
+
+    assert facts["acked_before_crash"] == before_crash
+    assert facts["acked_before_majority_power_loss"] == before_majority
 
 
 def test_nothing_acknowledged_is_no_pass():

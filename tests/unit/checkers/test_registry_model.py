@@ -151,6 +151,35 @@ def test_a_rollback_that_halts_everywhere_is_valid_when_wanted():
     assert verdict.facts["halts_unexpected"] == 0
 
 
+def test_the_entries_that_a_halted_replica_repeats_count_once():
+    """Further starts add only halts."""
+    builder = poisoned()
+    for _ in range(5):
+        builder.start("n1", have=2)
+
+    facts = judged(builder, POISON, expect_halt="rollback").facts
+
+    assert (facts["replayed_equal_epochs"], facts["replayed_older_epochs"]) == (3, 3)
+    assert (facts["rollback_replicas"], facts["rollbacks_halted"]) == (3, 11)
+
+
+@pytest.mark.parametrize(("cause", "broken"), [("kill", []), ("stop", ["I2"])])
+def test_a_replica_has_halted_only_if_its_process_ended_so(cause, broken):
+    """One that is killed first is not to blame, unlike one that runs on to the end of the run."""
+    builder = registered()
+    index = builder.propose(builder.register_data("n1", 1))
+    for node in builder.nodes:
+        builder.apply(node, index)
+        if node != "n1":
+            assert builder.events.pop().cause == "halt"
+            builder.stop(node, cause)
+
+    verdict = judged(builder, POISON, expect_halt="rollback")
+
+    assert invariants(verdict) == broken
+    assert (verdict.facts["rollback_replicas"], verdict.facts["rollback_replicas_again"]) == (1, 0)
+
+
 @pytest.mark.parametrize("epoch", [0, 2, 9])
 def test_a_collision_that_halts_everywhere_is_valid_when_wanted(epoch):
     """Two writers with the same low 16 bits collide in every order of epochs."""

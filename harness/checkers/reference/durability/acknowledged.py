@@ -34,6 +34,8 @@ from harness.checkers.evidence import LastCrash, finding, prioritise_findings, u
 from harness.checkers.invariant_names import writer_name
 from harness.checkers.memberships import Members, members_at
 from harness.checkers.reference.durability.disk_ledgers import LedgerChecker
+from harness.checkers.reference.durability.survived_crashes import survived_crashes
+from harness.checkers.reference.meanings import SYNCED_WRITES
 from harness.checkers.reference.raft.committed_log import (
     LostLogTail,
     committed_logs,
@@ -76,13 +78,13 @@ class Durability:
     traits = Traits(
         ticks=(
             Tick(
-                "synced writes survived",
-                "{acked_sync_writes} of {acked_sync_writes}",
-                caveat="the fsyncs of {acked_on_trust} taken on trust from the nodes "
+                SYNCED_WRITES,
+                "{acked_before_crash} before a crash, "
+                "{acked_before_majority_power_loss} before a majority lost power",
+                caveat="the fsyncs of {acked_on_trust:write} taken on trust from the nodes "
                 "(no mounted disks here)",
             ),
         ),
-        is_about_crashes=True,
     )
     needs_trace = True
 
@@ -91,7 +93,7 @@ class Durability:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``acked_sync_writes``, ``lost_sync_writes``, ``false_claims``,
-        ``images_judged``.
+        ``images_judged``, and those of `survived_crashes`.
 
         With ledgers also ``acked_synced_by_ledger``, ``ledger_promises`` (crash points checked),
         ``ledger_images`` (disks compared) and ``ledger_images_not_compared`` (disks that the ledger
@@ -104,14 +106,15 @@ class Durability:
             ledgers.read(node, parts)
         lost = _LostOperations(self.name, run, self._logged, ledgers)
         facts = {
-            "acked_sync_writes": lost.acknowledged,
+            "acked_sync_writes": len(lost.acknowledged_ns),
+            **survived_crashes(run, lost.acknowledged_ns),
             "lost_sync_writes": len(lost.evidence),
             "false_claims": trace.false_claims,
             "images_judged": trace.images,
         }
         # Mounted disks on other hosts keep their ledgers there.
         if not (run.entry_writes or run.ledgers or run.options.get("disk") == "mounted"):
-            facts["acked_on_trust"] = lost.acknowledged
+            facts["acked_on_trust"] = len(lost.acknowledged_ns)
         if run.ledgers:
             facts |= {
                 "acked_synced_by_ledger": lost.synced,
@@ -126,7 +129,7 @@ class Durability:
             return Verdict(
                 valid="unknown", facts=facts, evidence=prioritise_findings(ledgers.differences)
             )
-        if not lost.acknowledged:
+        if not lost.acknowledged_ns:
             what = "no write and no registration was ever acknowledged, so nothing could be lost"
             return untested(self.name, facts, what)
         return Verdict(valid=True, facts=facts)
@@ -301,7 +304,7 @@ class _LostOperations:
     """Finds acknowledged operations that are missing in the log or in a final state."""
 
     def __init__(self, checker: str, run: Run, logged: Logged, ledgers: LedgerChecker) -> None:
-        self.acknowledged = 0
+        self.acknowledged_ns: list[int] = []
         self.synced = 0
         """Acknowledged operations whose entry was applied and synced according to a ledger."""
         self._ledgers = ledgers
@@ -330,7 +333,7 @@ class _LostOperations:
                     self._check_write(operation, logged_request)
 
     def _check_write(self, operation: Operation, request: Request) -> None:
-        self.acknowledged += 1
+        self.acknowledged_ns.append(operation.time_ns)
         if entries := self._writes.get(_comparable(*request)):
             self.synced += self._ledgers.synced(*entries.pop(0)) != []
         else:
@@ -342,7 +345,7 @@ class _LostOperations:
             self._lost(what, operation)
 
     def _check_registration(self, operation: Operation) -> None:
-        self.acknowledged += 1
+        self.acknowledged_ns.append(operation.time_ns)
         value = operation.value
         registration = Registration(value["dek_id"], value["full_node_id"], value["epoch"])
         named = (

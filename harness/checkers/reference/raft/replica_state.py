@@ -63,6 +63,7 @@ class ReplicaState:
         "disk_broken",
         "disk_damaged",
         "disk_fault",
+        "follows_halt",
         "halted_at",
         "horizon",
         "in_hand",
@@ -94,6 +95,8 @@ class ReplicaState:
         effects of that entry."""
         self.halted_at = 0
         """Index at which this incarnation halted; 0 if it did not."""
+        self.follows_halt = False
+        """Whether the incarnation before this one halted."""
         self.judged_halt = False
         """Whether the halt was checked already; it is reported twice, as `Applied` and
         as `Halted`.
@@ -129,6 +132,7 @@ class ReplicaState:
         self.row_corrupt = self.row_corrupt and not event.restored
         self.applied = self.start
         self.horizon = max(event.row_horizon, 0 if event.restored else self.reached)
+        self.follows_halt = self.halted_at > 0
         self.halted_at = 0
         self.disk_fault = self.disk_broken
         self.judged_halt = False

@@ -31,6 +31,14 @@ from harness.checkers.evidence import LastCrash, concluded, finding, prioritise_
 from harness.checkers.invariant_names import writer_name
 from harness.checkers.memberships import members_at
 from harness.checkers.reference.raft.replica_state import ReplicaState, corrupt_replicas
+from harness.checkers.reference.registry.figures import (
+    EQUAL_REPLAYS,
+    OLDER_REPLAYS,
+    ROLLBACKS,
+    ReplayCounts,
+    halt_facts,
+)
+from harness.checkers.reference.registry.halts import completed_halts
 from harness.checkers.reference.registry.reference_model import (
     HALT_KINDS,
     Expectation,
@@ -54,52 +62,19 @@ _FACTS = (
     "halts_unexpected",
     "registrations_applied",
     "registrations_committed",
-    "replayed_entries",
-    "replayed_equal_epochs",
-    "replayed_noops",
-    "replayed_older_epochs",
-    "replayed_registrations",
     "rollbacks_committed",
-    "rollback_replicas",
-    "rollbacks_halted",
-    "collisions_halted",
-    "malformed_halted",
-    "missing_keys_halted",
     "failures_halted",
 )
-_HALT_FACTS = {
-    "rollback": "rollbacks_halted",
-    "collision": "collisions_halted",
-    "malformed": "malformed_halted",
-    "kek": "missing_keys_halted",
-}
-"""Kind of a deterministic halt -> the fact that counts the starts of replicas that it ended."""
-_NOOPS = ("noop", "noop_older")
 
 
 class RegistryModel:
     """Checks the writer registry. `check` may be called for any number of runs."""
 
     name = "registry"
-    traits = Traits(
-        promise="nodes",
-        ticks=(
-            Tick(
-                "replays of an equal epoch changed nothing",
-                "{replayed_equal_epochs} of {replayed_equal_epochs} at all restarts, "
-                "and {replayed_older_epochs} of an older epoch",
-                caveat="{noops_on_trust} taken on trust from the nodes (no mounted disks here)",
-            ),
-            Tick(
-                "rollbacks halted the replica",
-                "{rollbacks_committed} of {rollbacks_committed}, "
-                "at {rollback_replicas:replica} and {rollbacks_halted:start}",
-            ),
-        ),
-    )
+    traits = Traits(promise="nodes", ticks=(EQUAL_REPLAYS, OLDER_REPLAYS, ROLLBACKS))
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`; reads option ``expect_halt``."""
+        """See `Checker`; reads the options ``expect_halt`` and ``rollback``."""
         return _RunCheck(self.name, run).verdict()
 
 
@@ -121,8 +96,9 @@ class _RunCheck:
             for node in operation.value.get("nodes", ())
         }
         """Nodes that a fault started without a key-encryption key."""
-        self._halted_replicas: dict[tuple[str, int], str] = {}
-        """(node, group) -> kind of its deterministic halt."""
+        self._replays = ReplayCounts()
+        self._halting: set[tuple[str, int]] = set()
+        """The (node, group) that have come to their halt at the poison, and did not run on."""
         self._models = dict(reference_registries(run.trace))
         self._facts["registrations_committed"] = sum(
             model.registrations for model in self._models.values()
@@ -144,13 +120,16 @@ class _RunCheck:
     def verdict(self) -> Verdict:
         """Return the verdict after all events."""
         self._facts["concurrent_registrations"] = _concurrent_registrations(self._run)
-        self._facts["rollback_replicas"] = [*self._halted_replicas.values()].count("rollback")
+        halts = self._poison_halts()
+        self._facts["halts_expected"] += len(halts)
         self._check_final_state()
         missing = self._check_expected_halts()
-        if not missing and not self._facts["registrations_applied"] and not self._halted_replicas:
+        if not missing and not self._facts["registrations_applied"] and not halts:
             missing = "no registration was applied by any node"
         evidence = prioritise_findings(self._evidence)
-        return concluded(self._checker, dict(self._facts), evidence, idle=missing)
+        rollback = self._run.options.get("rollback", "new-row")
+        facts = {**self._facts, **self._replays.facts, **halt_facts(halts, rollback)}
+        return concluded(self._checker, facts, evidence, idle=missing)
 
     # -- events that only change the state of a replica ------------------------------------------
 
@@ -184,7 +163,16 @@ class _RunCheck:
                     "at which it had halted before, "
                     f"and did not halt again"
                 )
-                self._violation("no-entry-skipped", what, node=node, group=group, index=index)
+                self._violation(
+                    "no-entry-skipped",
+                    what,
+                    node=node,
+                    group=group,
+                    index=index,
+                    breaks=self._tick_of_poison(group),
+                )
+            if event.cause == "stop" and replica.halted_at:
+                self._halting.discard((node, group))
             replica.stopped(event)
 
     def _started(self, event: Started) -> None:
@@ -196,7 +184,13 @@ class _RunCheck:
                 f"{event.node} halted at entry {poisoned} and restarted with commit index "
                 f"{event.commit}, so it does not halt again while it starts"
             )
-            self._violation("no-entry-skipped", what, event, index=poisoned)
+            self._violation(
+                "no-entry-skipped",
+                what,
+                event,
+                index=poisoned,
+                breaks=self._tick_of_poison(event.group),
+            )
         replica.started(event)
 
     # -- applied entries ---------------------------------------------------------------------------
@@ -206,14 +200,11 @@ class _RunCheck:
         self._check_order(event, replica)
         registration = event.opcode == OPCODE_REGISTRATION
         if replica.is_replay(event):
-            self._facts["replayed_entries"] += 1
-            self._facts["replayed_registrations"] += registration
-            self._facts["replayed_noops"] += event.decision in _NOOPS
-            if registration and event.decision in _NOOPS:
-                is_equal = event.epoch_entry == event.epoch_row
-                self._facts["replayed_equal_epochs" if is_equal else "replayed_older_epochs"] += 1
-            if event.decision in _NOOPS and self._disk_writes(event) is None:
-                self._facts["noops_on_trust"] += 1
+            self._replays.add(
+                event,
+                follows_halt=replica.follows_halt,
+                is_seen_by_disk=self._disk_writes(event) is not None,
+            )
         if event.decision == "halt":
             self._check_halt(event, replica)
             return
@@ -235,7 +226,8 @@ class _RunCheck:
         index, applied = event.index, replica.applied
         if replica.halted_at:
             what = f"{event.node} applied entry {index} after it had halted at {replica.halted_at}"
-            self._violation("no-entry-skipped", what, event)
+            tick = self._tick_of_poison(event.group) if replica.poisoned_at else None
+            self._violation("no-entry-skipped", what, event, breaks=tick)
         elif (
             index == applied + 1 or applied < 0 or (index <= applied and event.decision == "lease")
         ):
@@ -273,6 +265,7 @@ class _RunCheck:
         decision = "noop" if ahead else expected.decision
         wrote = event.decision in ("insert", "advance")
         if decision == "noop":
+            tick = OLDER_REPLAYS if event.epoch_entry < version.last_epoch else EQUAL_REPLAYS
             if wrote or event.row_writes or event.row_after != event.row_before:
                 what = (
                     f"{event.node} changed the row of {self._writer_text(event)} at entry "
@@ -281,14 +274,14 @@ class _RunCheck:
                     f"where epoch {event.epoch_entry} over "
                     f"epoch {version.last_epoch} must change nothing"
                 )
-                self._violation("replay-changes-nothing", what, event)
+                self._violation("replay-changes-nothing", what, event, breaks=tick)
             elif self._disk_writes(event):
                 what = (
                     f"{event.node} wrote to its disk or synced it at entry {event.index}, where "
                     f"epoch {event.epoch_entry} of {self._writer_text(event)} over epoch "
                     f"{version.last_epoch} must write nothing"
                 )
-                self._violation("replay-changes-nothing", what, event)
+                self._violation("replay-changes-nothing", what, event, breaks=tick)
         elif event.decision != decision or event.row_after != expected.after.row:
             what = (
                 f"{event.node} decided {event.decision} at entry {event.index} "
@@ -370,9 +363,7 @@ class _RunCheck:
             return
         replica.halted(event)
         replica.judged_halt = True
-        expected = self._model(event.group).expectations.get(event.index)
-        same_error = expected is not None and expected.error_class == event.error_class
-        if same_error and expected is not None and expected.decision == "halt":
+        if self._is_at_poison(event):
             self._note_expected_halt(event, replica)
             return
         cause = replica.local_cause(event.index, event.error_class) or (
@@ -383,14 +374,27 @@ class _RunCheck:
             self._facts["failures_halted"] += 1
             return
         self._facts["halts_unexpected"] += 1
+        expected = self._model(event.group).expectations.get(event.index)
         self._report_unexpected_halt(event, replica, expected)
+
+    def _is_at_poison(self, halt: Applied | Halted) -> bool:
+        poison = self._model(halt.group).halt
+        return poison is not None and (poison.index, poison.error_class) == (
+            halt.index,
+            halt.error_class,
+        )
+
+    def _poison_halts(self) -> list[Halted]:
+        return [halt for halt in completed_halts(self._run.trace) if self._is_at_poison(halt)]
+
+    def _tick_of_poison(self, group: int) -> Tick | None:
+        poison = self._model(group).halt
+        return ROLLBACKS if poison and HALT_KINDS[poison.error_class] == "rollback" else None
 
     def _note_expected_halt(self, event: Applied | Halted, replica: ReplicaState) -> None:
         kind = HALT_KINDS[event.error_class]
-        self._facts["halts_expected"] += 1
-        self._facts[_HALT_FACTS[kind]] += 1
-        self._halted_replicas[event.node, event.group] = kind
         replica.poisoned_at = event.index
+        self._halting.add((event.node, event.group))
         if isinstance(event, Applied) and (event.row_writes or event.row_after != event.row_before):
             what = f"{event.node} halted at entry {event.index} ({kind}) but changed the row"
             self._violation(_INVARIANT_OF_KIND[kind], what, event)
@@ -412,12 +416,15 @@ class _RunCheck:
             )
             self._violation("no-unexpected-halt", what, event)
             return
-        equal_epoch = False
+        tick = None
         if isinstance(event, Applied) and event.opcode != OPCODE_REGISTRATION:
             what += f", which changes data keys; expected {expected.decision}"
         elif isinstance(event, Applied):
-            equal_epoch = event.epoch_entry == event.epoch_row
             is_replay = replica.is_replay(event)
+            if event.epoch_entry == event.epoch_row:
+                tick = EQUAL_REPLAYS
+            elif is_replay and event.epoch_entry < event.epoch_row:
+                tick = OLDER_REPLAYS
             doing = "replaying" if is_replay else "applying"
             right = "ignored the replay" if is_replay else "gone on"
             what = (
@@ -427,9 +434,8 @@ class _RunCheck:
             )
         if isinstance(event, Applied) and replica.is_replay(event):  # so it fails to start
             what += self._crashes.words(event.node, event)
-        self._violation(
-            "replay-changes-nothing" if equal_epoch else "no-unexpected-halt", what, event
-        )
+        invariant = "replay-changes-nothing" if tick is EQUAL_REPLAYS else "no-unexpected-halt"
+        self._violation(invariant, what, event, breaks=tick)
 
     def _check_expected_halts(self) -> str:
         """Compare the poison in the logs with the scenario; return the missing stimulus,
@@ -457,14 +463,13 @@ class _RunCheck:
         if not any(operation.f == "propose_raw" for operation in self._run.history):
             what = f"entry {poison.index} ({kind}) was accepted by the public API"
             self._violation("requests-never-halt", what, **fields)
-        halted = [
-            node
-            for (node, halted_group), halt_kind in self._halted_replicas.items()
-            if halted_group == group and halt_kind == kind
-        ]
+        halted = {halt.node for halt in self._poison_halts() if halt.group == group}
+        # One that crashed on its way to the halt may never learn of the commit again.
+        halting = {node for node, its_group in self._halting if its_group == group}
+        gone = halted | halting | self._out_of_service(group)
         members = members_at(self._run.trace, group, poison.index, self._run.nodes)
-        if members.has_without({*halted, *self._lost_to_damage(group)}):
-            voters = [node for node in halted if node in members.voters]
+        if members.has_without(gone):
+            voters = [node for node in members.voters if node in halted]
             what = (
                 f"entry {poison.index} ({kind}) was committed, "
                 f"but only {len(voters)} of {len(members.voters)} "
@@ -473,12 +478,16 @@ class _RunCheck:
             )
             self._violation(_INVARIANT_OF_KIND[kind], what, **fields)
 
-    def _lost_to_damage(self, group: int) -> set[str]:
-        """Return the nodes whose files a fault has damaged, and that are down at the end."""
+    def _out_of_service(self, group: int) -> set[str]:
+        """Return the nodes that are down at the end for another reason than the poison: a fault has
+        damaged their files, or they halt at an earlier entry, which is judged there.
+        """
         return {
             node
             for (node, its_group), replica in self._replicas.items()
-            if its_group == group and replica.disk_damaged and node not in self._run.final_state
+            if its_group == group
+            if (replica.disk_damaged and node not in self._run.final_state)
+            or replica.halted_at not in (0, replica.poisoned_at)
         }
 
     # -- the end of the run ------------------------------------------------------------------------
@@ -512,8 +521,16 @@ class _RunCheck:
         return f"{writer_name(event.full_node_id)} under key {event.dek_id}"
 
     def _violation(
-        self, invariant: str, what: str, event: Event | None = None, **fields: Any
+        self,
+        invariant: str,
+        what: str,
+        event: Event | None = None,
+        *,
+        breaks: Tick | None = None,
+        **fields: Any,
     ) -> None:
+        if tick := ROLLBACKS if invariant == "rollback-halts" else breaks:
+            fields["guarantee"] = tick.words
         node = event.node if event is not None else fields.get("node", "")
         self._evidence.append(
             finding(

@@ -1,0 +1,85 @@
+"""The lines that the registry has in a verdict, and the counts of replays and halts behind them.
+
+`harness.checkers.reference.registry.checker` judges the events; nothing here does.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any, Final
+
+from cluster.reference.machine.entries import OPCODE_REGISTRATION
+from cluster.trace import Applied, Halted
+from harness.checkers.reference.registry.reference_model import HALT_KINDS
+from harness.checkers.traits import Tick
+
+EQUAL_REPLAYS: Final = Tick(
+    "replays of an equal epoch changed nothing",
+    "{replayed_equal_epochs} of {replayed_equal_epochs}",
+    caveat="{noops_on_trust:replay} of any epoch taken on trust from the nodes "
+    "(no mounted disks here)",
+)
+OLDER_REPLAYS: Final = Tick(
+    "replays of an older epoch changed nothing",
+    "{replayed_older_epochs} of {replayed_older_epochs}",
+)
+ROLLBACKS: Final = Tick(
+    "rollbacks halted the replica",
+    "{rollbacks_by_kind} of {rollbacks_committed}, at {rollback_replicas:replica}; "
+    "{rollback_replicas_again} again on restart",
+)
+
+_NOOPS: Final = ("noop", "noop_older")
+_HALT_FACTS: Final = {
+    "rollback": "rollbacks_halted",
+    "collision": "collisions_halted",
+    "malformed": "malformed_halted",
+    "kek": "missing_keys_halted",
+}
+"""Kind of a deterministic halt -> the fact that counts the starts of replicas that it ended."""
+
+
+class ReplayCounts:
+    """Counts the replays of a run in `facts`.
+
+    A halted replica repeats the same entries at every start. Each of these counts once.
+    """
+
+    def __init__(self) -> None:
+        self.facts = Counter(
+            replayed_entries=0,
+            replayed_equal_epochs=0,
+            replayed_noops=0,
+            replayed_older_epochs=0,
+            replayed_registrations=0,
+        )
+        self._counted: set[tuple[str, int, int]] = set()
+
+    def add(self, event: Applied, *, follows_halt: bool, is_seen_by_disk: bool) -> None:
+        """Count a replayed entry. `follows_halt`: the replica's last process had come to a halt."""
+        entry = (event.node, event.group, event.index)
+        if follows_halt and entry in self._counted:
+            return
+        self._counted.add(entry)
+        is_registration = event.opcode == OPCODE_REGISTRATION
+        self.facts["replayed_entries"] += 1
+        self.facts["replayed_registrations"] += is_registration
+        if event.decision not in _NOOPS:
+            return
+        self.facts["replayed_noops"] += 1
+        if is_registration:
+            is_equal = event.epoch_entry == event.epoch_row
+            self.facts["replayed_equal_epochs" if is_equal else "replayed_older_epochs"] += 1
+        if not is_seen_by_disk:
+            self.facts["noops_on_trust"] += 1
+
+
+def halt_facts(halts: Sequence[Halted], rollback: str) -> dict[str, Any]:
+    """Return the facts of the completed `halts` at a poison. `rollback` is the run's kind of it."""
+    kinds = Counter(HALT_KINDS[halt.error_class] for halt in halts)
+    replicas = Counter(halt.node for halt in halts if HALT_KINDS[halt.error_class] == "rollback")
+    return {
+        **{fact: kinds[kind] for kind, fact in _HALT_FACTS.items()},
+        "rollback_replicas": len(replicas),
+        "rollback_replicas_again": sum(count > 1 for count in replicas.values()),
+        "rollbacks_by_kind": {rollback: 1} if replicas else {},
+    }
