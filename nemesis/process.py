@@ -124,8 +124,8 @@ class CrashCleanup(ListedNemesis):
 
 
 async def start_all(world: World, nodes: Sequence[str], **changes: Any) -> None:
-    """Start `nodes`; together in the world of another system, whose nodes may wait for
-    each other.
+    """Start `nodes`; together where the world can. Real starts are slow, and the nodes of a system
+    may wait for each other.
     """
     if together := getattr(world, "start_together", None):
         await together(nodes, **changes)

@@ -7,13 +7,14 @@ from harness.scenario import FaultEntry
 from nemesis.catalogue import CATALOGUE, classes_of
 from nemesis.reference.last_write import LastWriteNemesis
 from nemesis.reference.membership import MembershipNemesis
+from nemesis.reference.restart_halted import RestartHaltedNemesis
 
 NEMESIS_CLASSES = classes_of(CATALOGUE)
 
 
 def exact_nemeses() -> list[Nemesis]:
-    """Return the nemeses of all operations that a scenario may name, and that of the last write."""
-    return [*(make() for make in NEMESIS_CLASSES), LastWriteNemesis()]
+    """Return the nemeses of all operations that a scenario may name, and those of the ending."""
+    return [*(make() for make in NEMESIS_CLASSES), LastWriteNemesis(), RestartHaltedNemesis()]
 
 
 def exact_ending(faults: Sequence[FaultEntry]) -> list[str]:

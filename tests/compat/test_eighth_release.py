@@ -109,12 +109,12 @@ def test_its_runs_are_read_whole_and_rendered(store):
 @pytest.mark.parametrize(
     ("pattern", "valid"), [("one-kill/*", True), (PASSED_JOB, True), (FAILED_JOB, False)]
 )
-def test_its_simulated_clusters_replay_byte_for_byte(store, capsys, pattern, valid):
-    """They keep their verdicts."""
+def test_its_simulated_clusters_keep_their_verdicts_in_a_replay(store, capsys, pattern, valid):
+    """Those of the main job get today's aimed kill, and the other one repeats byte for byte."""
     (run,) = store.glob(pattern)
     replay = replayed(run, capsys)
 
-    assert (replay["identical"], replay["valid"]) == (True, valid)
+    assert (replay["identical"], replay["valid"]) == (pattern == "one-kill/*", valid)
 
 
 @pytest.mark.parametrize(("job", "verdict"), [(PASSED_JOB, "valid"), (FAILED_JOB, "invalid")])

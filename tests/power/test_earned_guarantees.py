@@ -60,7 +60,8 @@ def test_the_search_of_a_night_passes_only_with_every_guarantee(tmp_path):
 
     assert main(["nightly", str(tmp_path / "plan.toml"), "--store", str(tmp_path), "--quiet"]) == 2
     summary = next(tmp_path.rglob("summary.txt")).read_text()
-    assert "not exercised by any seed: replays of an equal epoch are no-ops; give" in summary
+    lacking = "replays of an equal epoch are no-ops, synced writes survive"
+    assert f"not exercised by any seed: {lacking}; give" in " ".join(summary.split())
 
 
 def test_the_seeds_of_a_search_count_together(tmp_path, capsys):
@@ -79,7 +80,7 @@ def test_the_seeds_of_a_search_count_together(tmp_path, capsys):
         (["-o", "poison=none"], ["rollbacks halt"]),
         (
             ["-o", "poison=none", "--nemesis", "none"],
-            ["replays of an equal epoch are no-ops", "rollbacks halt"],
+            ["replays of an equal epoch are no-ops", "rollbacks halt", "synced writes survive"],
         ),
     ],
 )
@@ -90,13 +91,15 @@ def test_a_valid_run_names_what_it_did_not_exercise(more, gaps, tmp_path, capsys
     assert main([*words, "--store", str(tmp_path)]) == 0
     result = reprise.load(tmp_path / "latest")
     _, of_kills, *lines = capsys.readouterr().out.splitlines()
+    of_older_epochs = lines.pop(1)
+    assert ("not exercised" in of_older_epochs) is ("--nemesis" in more)
     assert "between apply and snapshot" in of_kills
     missing = [line.split()[:2] for line in lines if "not exercised" in line]
     assert missing == [["–", gap.split()[0]] for gap in gaps]
     assert sum("✓" in line for line in lines) == 3 - len(gaps)
     assert result.data.get("not_exercised", []) == gaps
     page = (result.folder / "report.html").read_text()
-    assert page.count(">not exercised<") == len(gaps) + ("not exercised" in of_kills)
+    assert page.count(">not exercised<") == len(gaps) + (of_kills + of_older_epochs).count("–")
 
 
 def test_a_run_on_real_nodes_is_set_up_to_exercise_every_guarantee():
@@ -107,5 +110,7 @@ def test_a_run_on_real_nodes_is_set_up_to_exercise_every_guarantee():
         "durability": "every",
         "poison": "rollback",
         "rollback": "after-snapshot",
+        "aimed_kill": True,
+        "aimed_power_loss": True,
     }
     assert standing_alone(Scenario(workload="registry")).options == {}

@@ -6,7 +6,7 @@ written, which moves the durable applied index. The leader refuses entries that 
 At the very end one such *poison* entry may bypass the leader's check: every replica must halt at
 it, and again after a restart; one of them may be crashed while it halts. Nodes with several Raft
 groups must then serve the others, which a last write shows. `workloads.reference.rollbacks` draws
-the poison that is a rollback.
+the poison that is a rollback, and `workloads.reference.aimed_faults` may come before it.
 
 Operations: ``register`` {dek_id, full_node_id, epoch}, completed with raft index and decision;
 ``write`` [key, value], at the very end ``write-beside``; ``read-rows``: the rows of every node;
@@ -37,7 +37,7 @@ from cluster.worlds.world import World, groups_of
 from harness.checkers.reference.durability.acknowledged import logged_register
 from harness.checkers.reference.registry.checker import RegistryModel
 from harness.checkers.reference.replay_window import ReplayWindow
-from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
+from harness.checkers.run.availability import CATCH_UP, RESTART_HALTED
 from harness.errors import UserMistake
 from harness.generator import (
     NOTHING,
@@ -46,23 +46,26 @@ from harness.generator import (
     Generator,
     Generatorish,
     clients,
-    delay,
     generator,
     nemesis,
     once,
     phases,
-    repeat,
     sleep,
-    time_limit,
-    until_ok,
 )
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
+from workloads.reference.aimed_faults import (
+    AIMED_KILL,
+    AIMED_POWER_LOSS,
+    aimed_kill,
+    aimed_power_loss,
+)
 from workloads.reference.fixed import Step, fixed_load, steps_from
 from workloads.reference.kv_checkers import shared_checkers
 from workloads.reference.kv_client import answers_understood
 from workloads.reference.leader_client import LeaderConnection
+from workloads.reference.registry_steps import ENDING_DEK, after_acknowledged, registration, retried
 from workloads.reference.rollbacks import FAULTS_BEFORE, WithRollback
 
 _MS = 1_000_000
@@ -93,16 +96,11 @@ _ENDINGS = tuple((poison, rollback) for rollback in ROLLBACKS for poison in _WEI
 HALT_STRIKES = ("none", "none", "kill-leader", "kill-follower", "power-leader", "power-follower")
 """How and where a node is crashed at ``eng.halt`` when the poison arrives; one is drawn."""
 
-POISONED_DEK, POISONED_EPOCH = 9, 5
-"""The new row that a poison entry conflicts with; the load never uses this key."""
-
-AIMED_KILL: Final = "aimed_kill"
-"""The option that adds a kill between apply and snapshot before the poison."""
+POISONED_EPOCH = 5
+"""The epoch of the new row that a poison entry conflicts with."""
 
 LAST_WRITE: Final[list[Any]] = ["last", 0]
 """The write after the healing that shows that the cluster is still available."""
-
-_RETRY_NS = 200 * _MS
 
 _WRITES = ("write", "write-beside")
 
@@ -202,10 +200,11 @@ OPTIONS: dict[str, Any] = {
     "halt_strike": Literal[HALT_STRIKES],
     "writer_count": Annotated[int, msgspec.Meta(ge=1)],
     "operations": list[Step],
-    "deks": Annotated[int, msgspec.Meta(ge=1, le=POISONED_DEK - 1)],
+    "deks": Annotated[int, msgspec.Meta(ge=1, le=ENDING_DEK - 1)],
     "put_percent": Percent,
     "rollback": Literal[ROLLBACKS],
     AIMED_KILL: bool,
+    AIMED_POWER_LOSS: bool,
 }
 
 
@@ -224,11 +223,6 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
         "put_percent": (5, 15, 40)[draw.below(3)],
         **options,
     }
-
-
-def _registration(f: str, dek_id: int, writer: str, epoch: int) -> dict[str, Any]:
-    identity = full_node_id(writer)
-    return {"f": f, "value": {"dek_id": dek_id, "full_node_id": identity, "epoch": epoch}}
 
 
 CALM_NS = 4 * SECOND_NS
@@ -255,7 +249,7 @@ class _Load:
             return {"f": "write", "value": [f"k{draw(4)}", draw(1000)]}
         dek, writer = 1 + draw(self.deks), self.writers[draw(len(self.writers))]
         if draw(20) == 0:
-            return _registration("register", dek, COLLIDING[1], draw(4))
+            return registration("register", dek, COLLIDING[1], draw(4))
         epoch = self.epochs.get((dek, writer), -1)
         kind = draw(10 if context.time_ns >= CALM_NS else 7)
         if epoch < 0 or kind < 7:
@@ -263,7 +257,7 @@ class _Load:
             self.epochs[dek, writer] = epoch
         elif kind == 9 and epoch > 0:
             epoch -= 1
-        return _registration("register", dek, writer, epoch)
+        return registration("register", dek, writer, epoch)
 
 
 def _fixed(raw: Sequence[Any]) -> Generator:
@@ -273,7 +267,7 @@ def _fixed(raw: Sequence[Any]) -> Generator:
         value = step.value
         if step.f in _REGISTRATIONS:
             try:
-                made = _registration(step.f, value["dek_id"], value["writer"], value["epoch"])
+                made = registration(step.f, value["dek_id"], value["writer"], value["epoch"])
             except (KeyError, TypeError):
                 wanted = "dek_id, writer and epoch"
                 raise UserMistake(
@@ -290,11 +284,7 @@ def _last_write(f: str, key: str) -> Generator:
     It detects a Raft group that is dead after the last fault; reading rows from single nodes would
     still work.
     """
-    return _until_ok({"f": f, "value": [key, 0]})
-
-
-def _until_ok(operation: dict[str, Any]) -> Generator:
-    return time_limit(RECOVERY_LIMIT_NS + SECOND_NS, delay(_RETRY_NS, until_ok(repeat(operation))))
+    return retried({"f": f, "value": [key, 0]})
 
 
 def _poison(poison: str) -> dict[str, Any]:
@@ -303,70 +293,64 @@ def _poison(poison: str) -> dict[str, Any]:
     """
     first, second = COLLIDING
     if poison == "rollback":
-        return _registration("propose_raw", POISONED_DEK, first, POISONED_EPOCH - 1)
+        return registration("propose_raw", ENDING_DEK, first, POISONED_EPOCH - 1)
     if poison.startswith("collision"):
         ahead = {"less": -1, "equal": 0, "greater": 1}[poison.removeprefix("collision-")]
-        return _registration("propose_raw", POISONED_DEK, second, POISONED_EPOCH + ahead)
+        return registration("propose_raw", ENDING_DEK, second, POISONED_EPOCH + ahead)
     payload = encode_bootstrap_payload(Bootstrap(8, b"storage", 9, b"raft", ()))
     if poison == "malformed":
         payload = payload[:-1]
     return {"f": "propose_raw", "value": {"payload": payload.hex()}}
 
 
-def _aimed_kill(nodes: Sequence[str]) -> Generator:
-    """Return the kill of a node that has just applied a registration, and its restart.
-
-    The load has ended, and the death of a follower brings no election. So the log does not grow,
-    and no snapshot of the leader can spare the node from applying that entry again.
-    """
-    order = {
-        "targets": ["follower" if len(nodes) > 1 else "leader"],
-        "point": "eng.after_apply_before_set_applied",
-        "action": "kill",
-        "opcode": OPCODE_REGISTRATION,
-    }
-    # No rollback can choose a row of epoch 0, so it still takes one of the load's.
-    registration = _registration("register", POISONED_DEK, nodes[0], 0)
-    wait = {"f": "await-exit", "value": {"timeout_s": RECOVERY_LIMIT_NS / SECOND_NS}}
-    return phases(
-        nemesis({"f": "arm", "value": order}),
-        clients(_until_ok(registration) if len(nodes) > 1 else once(registration)),
-        nemesis([wait, {"f": "disarm"}, {"f": "start"}, {"f": CATCH_UP}]),
-    )
-
-
-def ending(poison: str, halt_strike: str, groups: int, rollback: str = _NEW_ROW) -> Generatorish:
+def ending(
+    poison: str,
+    halt_strike: str,
+    groups: int,
+    rollback: str = _NEW_ROW,
+    *,
+    is_real_time: bool = False,
+) -> Generatorish:
     """Return the end of the run: the poison entry, with what comes before and after it."""
     if poison == "none":
         return NOTHING
     if poison != "rollback" or rollback == _NEW_ROW:
-        return _halting(_poison(poison), halt_strike, groups)
+        return _halting(_poison(poison), halt_strike, groups, is_real_time=is_real_time)
 
-    def roll_back(registration: dict[str, int] | None) -> Generator:
-        entry = {"f": "propose_raw", "value": registration} if registration else _poison(poison)
+    def roll_back(drawn: dict[str, int] | None) -> Generator:
+        entry = {"f": "propose_raw", "value": drawn} if drawn else _poison(poison)
         return phases(
             FAULTS_BEFORE[rollback],
             nemesis({"f": CATCH_UP}),
             # The poison is sent only once, so a leader must be known to take entries.
             clients(_last_write("write", key_in(0, LAST_WRITE[0], groups))),
-            _halting(entry, halt_strike, groups),
+            _halting(entry, halt_strike, groups, is_real_time=is_real_time),
         )
 
     return WithRollback(clients(once({"f": "read-rows"})), roll_back)
 
 
-def _halting(poison: dict[str, Any], halt_strike: str, groups: int) -> Generator:
-    """Return a new row, the `poison`, two restarts of all nodes, and a write to each of the other
-    groups. The restarts replay the new row, so even a short run has a replay.
+def _halting(
+    poison: dict[str, Any], halt_strike: str, groups: int, *, is_real_time: bool
+) -> Generator:
+    """Return a new row, the `poison`, the restart of all nodes, and a write to each of the other
+    groups. The restart replays the new row, so even a short run has a replay.
+
+    Further starts cost next to nothing in simulation, and nothing with several groups, where a
+    restarted node stays up. Other nodes get only one.
     """
     arm = None
     if halt_strike != "none":
         action, target = halt_strike.split("-")
         arm = {"f": "arm", "value": {"targets": [target], "point": "eng.halt", "action": action}}
+    new_row = registration("register", ENDING_DEK, COLLIDING[0], POISONED_EPOCH)
+    if is_real_time and groups == 1:
+        halt = phases(clients(once(poison)), nemesis({"f": RESTART_HALTED}))
+        return phases(nemesis(arm), after_acknowledged(new_row, halt))
     restart = [sleep(2 * SECOND_NS), {"f": "start"}]
     return phases(
         nemesis(arm),
-        clients(once(_registration("register", POISONED_DEK, COLLIDING[0], POISONED_EPOCH))),
+        clients(once(new_row)),
         clients(once(poison)),
         nemesis([*restart, *restart, sleep(SECOND_NS)]),
         *[
@@ -380,8 +364,8 @@ def workload(options: Mapping[str, Any]) -> Workload:
     """Return the workload. Raises UserMistake for invalid listed operations.
 
     Options: `poison` (one of `POISONS`), `rollback` (one of `ROLLBACKS`), `halt_strike` (one of
-    `HALT_STRIKES`), `aimed_kill`, `writer_count`, `deks` and `put_percent`; or `operations`, which
-    replace the load.
+    `HALT_STRIKES`), `aimed_kill`, `aimed_power_loss`, `writer_count`, `deks` and `put_percent`; or
+    `operations`, which replace the load.
     """
     poison = str(options["poison"])
     expected = "" if poison == "none" else poison.split("-", maxsplit=1)[0]
@@ -393,9 +377,14 @@ def workload(options: Mapping[str, Any]) -> Workload:
     read_rows = once({"f": "read-rows"})
     groups = options.get("groups", 1)
     last = [_last_write("write", key_in(group, LAST_WRITE[0], groups)) for group in range(groups)]
-    epilogue = generator(ending(poison, options["halt_strike"], groups, rollback))
+    is_real_time = options.get("is_real_time", False)
+    epilogue = generator(
+        ending(poison, options["halt_strike"], groups, rollback, is_real_time=is_real_time)
+    )
     if options.get(AIMED_KILL):
-        epilogue = phases(_aimed_kill(options["nodes"]), epilogue)
+        epilogue = aimed_kill(options["nodes"], then=epilogue)
+    if options.get(AIMED_POWER_LOSS):
+        epilogue = aimed_power_loss(options["nodes"], then=epilogue)
     return Workload(
         name="registry",
         client=RegistryClient(),
@@ -413,6 +402,7 @@ def workload(options: Mapping[str, Any]) -> Workload:
         options={
             **options,
             "expect_halt": expected,
+            "rollback": "listed" if poisoned else rollback,
             "writers": [COLLIDING[0], *options["nodes"], COLLIDING[1]],
         },
     )

@@ -34,6 +34,7 @@ from harness.generator import (
 )
 from harness.history.operation import Operation
 from harness.scenario import GROUPS_MAX
+from workloads.reference.registry_steps import ENDING_DEK
 
 _ALL: Final = {"targets": ["all"]}
 _SNAPSHOT: Final = ({"f": "snapshot", "value": {}}, sleep(SECOND_NS // 2))
@@ -77,11 +78,15 @@ With the durability ``snapshot`` a node rebuilds its store from its snapshot whe
 
 
 def draw_rollback(states: Mapping[str, Any], below: Callable[[int], int]) -> dict[str, int] | None:
-    """Return a registration below the epoch of a row, or None if no row has an epoch above 0.
+    """Return a registration below the epoch of a row of the load; None if none is above 0.
 
     `states` is the result of ``read-rows``. `below(n)` draws a number in [0, n).
     """
-    rows = [(dek_id, row) for dek_id, row in _newest_rows(states) if row.last_seen_epoch]
+    rows = [
+        (dek_id, row)
+        for dek_id, row in _newest_rows(states)
+        if row.last_seen_epoch and dek_id != ENDING_DEK
+    ]
     if not rows:
         return None
     dek_id, row = rows[below(len(rows))]

@@ -15,24 +15,37 @@ from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import ALWAYS, make_plan
 from commands.campaign.reference.world_abilities import ON_THIS_MACHINE
 from commands.campaign.run.outcome import Finished
+from harness.checkers.reference.durability.survived_crashes import (
+    BEFORE_CRASH,
+    BEFORE_MAJORITY_LOSS,
+)
 from harness.checkers.reference.replay_window import KILLS_IN_WINDOW
 from harness.run_result import RunResult
 from harness.scenario import Scenario
 from workloads.exact import EXACT
-from workloads.reference.registry import AIMED_KILL
+from workloads.reference.aimed_faults import AIMED_KILL, AIMED_POWER_LOSS
 
 _WORKLOAD: Final = "registry"
 
 GUARANTEES: Final = {
     "replayed_equal_epochs": "replays of an equal epoch are no-ops",
     "rollbacks_halted": "rollbacks halt",
-    "acked_sync_writes": "synced writes survive",
+    BEFORE_CRASH: "synced writes survive",
 }
 """The fact that shows that a guarantee was exercised -> the guarantee."""
 
-EARNING: Final = {"durability": "data", "poison": "rollback", "rollback": "after-snapshot"}
+AIMED_FAULTS: Final = {AIMED_KILL: True, AIMED_POWER_LOSS: True}
+_SHOWN_BY: Final = {AIMED_KILL: KILLS_IN_WINDOW, AIMED_POWER_LOSS: BEFORE_MAJORITY_LOSS}
+"""The option of an aimed fault -> the fact that shows that it took effect."""
+
+EARNING: Final = {
+    "durability": "data",
+    "poison": "rollback",
+    "rollback": "after-snapshot",
+    **AIMED_FAULTS,
+}
 """Options under which one run exercises every guarantee: restarts replay registrations onto their
-rows, and the rollback of such a row ends the run.
+rows, all nodes lose power, and the rollback of a row ends the run.
 """
 
 
@@ -42,7 +55,7 @@ def needed_replays(scenario: Scenario) -> dict[str, int]:
         return {}
     nemeses = make_plan(scenario, Tape(scenario.seed)).drawn["nemesis"]
     needed = {"replayed_entries": 1} if ALWAYS in nemeses else {}
-    return needed | ({KILLS_IN_WINDOW: 1} if scenario.options.get(AIMED_KILL) else {})
+    return needed | {fact: 1 for option, fact in _SHOWN_BY.items() if scenario.options.get(option)}
 
 
 def standing_alone(scenario: Scenario) -> Scenario:
@@ -50,13 +63,13 @@ def standing_alone(scenario: Scenario) -> Scenario:
 
     A run on real nodes costs too much to leave to the seed what it exercises.
     """
-    needed = needed_replays(scenario)
-    if not needed:
+    if not needed_replays(scenario):
         return scenario
     listed = not {EXACT, "operations"}.isdisjoint(scenario.options)
     options = {} if scenario.simulated or listed else EARNING
+    scenario = msgspec.structs.replace(scenario, options={**options, **scenario.options})
     return msgspec.structs.replace(
-        scenario, options={**options, **scenario.options}, stimuli={**needed, **scenario.stimuli}
+        scenario, stimuli={**needed_replays(scenario), **scenario.stimuli}
     )
 
 

@@ -54,6 +54,7 @@ from nemesis.reference.exact_run import exact_ending, exact_nemeses
 from nemesis.reference.last_write import LastWriteNemesis
 from nemesis.reference.membership import SPARES, MembershipNemesis
 from nemesis.reference.point_names import points_to_watch
+from nemesis.reference.restart_halted import RestartHaltedNemesis
 from nemesis.reference.snapshot import SnapshotNemesis
 from workloads.catalogue import WORKLOADS
 from workloads.exact import CLOSING, EXACT, continued, exact_load
@@ -103,7 +104,9 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
     given = {name: value for name, value in scenario.options.items() if name != EXACT}
     options = {**_defaults(draw), **given, "nodes": nodes, "groups": scenario.groups}
     options = entry.swarm(draw, options)
-    workload, listed = _as_listed(scenario, entry.make(options))
+    workload, listed = _as_listed(
+        scenario, entry.make({**options, "is_real_time": not scenario.simulated})
+    )
     about = {name: options.get(name) for name in _CLUSTER} | {"opcode": entry.opcode, **given}
     named = named_nemeses(scenario, about)
     asked = [name for name in scenario.nemesis if name in NEMESES]
@@ -269,7 +272,7 @@ def _random_faults(
     rare = options.get("interval_s", FREQUENT_S) >= FREQUENT_S
     package = with_ending(
         random_packages(names, options, intervals_s),
-        [CatchUpNemesis(), LastWriteNemesis(), SnapshotNemesis()],
+        [CatchUpNemesis(), LastWriteNemesis(), RestartHaltedNemesis(), SnapshotNemesis()],
         first=asked if by_user or rare else (),
         steps=ExactNemesis,
     )

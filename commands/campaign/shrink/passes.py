@@ -35,6 +35,7 @@ CALM: dict[str, Any] = {
     "delay_max_ms": 1,
     "poison": "none",
     "aimed_kill": False,
+    "aimed_power_loss": False,
     "rollback": "at-once",
     "halt_strike": "none",
     "insists": False,

@@ -31,6 +31,7 @@ NO_SETTINGS = {
     "disk",
     "stress_disks",
     "aimed_kill",
+    "aimed_power_loss",
 }
 """Options that list operations, two that only real nodes have, and the main job's own faults."""
 

@@ -109,6 +109,7 @@ class ProcessWorld(WallTimeline):
         self._cut: tuple[tuple[str, str], ...] = ()
         self._reader = TraceReader(node.trace for node in self._nodes.values())
         self._trace: list[Event] = []
+        self._starts_nodes = True
         self.unmet_faults: list[Fault] = []
         """The faults of disks that failed no call, where this world can see that."""
 
@@ -129,7 +130,7 @@ class ProcessWorld(WallTimeline):
         self._hosts = await self._site.open(self._cluster, folders)
         for node in self._nodes.values():
             node.connection = self._connect(node.name)
-        await asyncio.gather(*(self.start(name) for name in self.members))
+        await self.start_together(self.members)
         for name in self.members:
             node = self._nodes[name]
             if node.process is None:
@@ -154,6 +155,14 @@ class ProcessWorld(WallTimeline):
         if node in self.members or self._nodes[node].incarnation:
             await self._start(node, changes)
 
+    async def start_together(self, nodes: Sequence[str], **changes: Any) -> None:
+        """Start `nodes` side by side. Raises WorldFailed like `start`."""
+        await asyncio.gather(*(self.start(node, **changes) for node in nodes))
+
+    def start_no_more(self) -> None:
+        """Leave nodes down from now on: they have halted for good, as the run has planned."""
+        self._starts_nodes = False
+
     async def start_spare(self, node: str) -> None:
         """See `cluster.worlds.world.SpareNodes`. Raises WorldFailed like `start`."""
         await self._start(node, {})
@@ -161,7 +170,7 @@ class ProcessWorld(WallTimeline):
     async def _start(self, node: str, changes: Mapping[str, Any]) -> None:
         assert self._hosts, "`up` comes first"
         real = self._nodes[node]
-        if real.process is not None or real.launching.locked():
+        if real.process is not None or real.launching.locked() or not self._starts_nodes:
             return
         if self._ended_s is not None:
             return  # a start that was cancelled may have left a process that only the site knows
