@@ -128,7 +128,8 @@ def failure_of(checkout: Path) -> str:
     run = ["timeout", str(_TIMEOUT_S), sys.executable, "-m", "commands.cli", "run", "--quiet"]
     for world in ("sim", "local"):
         done = subprocess.run(
-            [*run, "--world", world],
+            # With a seed, real nodes run without the simulated seeds before them.
+            [*run, "--world", world, *(["--seed", "0"] if world == "local" else [])],
             cwd=checkout,
             env=environment,
             capture_output=True,

@@ -83,6 +83,8 @@ class RunResult(_Judged, upgrades=RESULT_UPGRADES):
     """The `harness.records.night_evidence.Commit` of what was tested, if it has one."""
     search: Summary | None = None
     """The totals of the search that stored this run as its most interesting one."""
+    job: dict[str, Any] = {}
+    """Read it with `harness.records.job.stored_job`."""
 
     # Only runs of systems have the following.
     system: str = ""
@@ -262,12 +264,36 @@ class Summary(RunResult, upgrades=SUMMARY_UPGRADES):
         """Whether this sums up a search, be it of one seed."""
         return "seeds" in self
 
+    @property
+    def kept_runs(self) -> list[str]:
+        """The folder of `run`, and then those of the other runs that a search has kept."""
+        others = [group["run"] for group in (*self.causes, *self.accepted, *self.set_aside)]
+        return [run for run in dict.fromkeys([self.run, *others]) if run]
+
 
 class Guarantee(NamedTuple):
     """What valid runs kept, and the numbers that show it; none if they did not exercise it."""
 
     words: str
     evidence: str
+
+    @property
+    def mark(self) -> str:
+        return "✓" if self.evidence else "–"
+
+
+class BrokenGuarantee(Guarantee):
+    """One that a job has broken; `evidence` says where."""
+
+    __slots__ = ()
+    mark = "✗"
+
+
+class UndecidedGuarantee(Guarantee):
+    """One whose checker has no verdict, or that another failure may concern."""
+
+    __slots__ = ()
+    mark = "?"
 
 
 class CheckResult(_Judged):

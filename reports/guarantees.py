@@ -12,8 +12,9 @@ from typing import Any, Final
 from harness.checkers.run.accounts import unanswered_kinds, used_up_kinds
 from harness.checkers.signature import Cause
 from harness.checkers.stored_traits import stored_traits
+from harness.checkers.traits import Tick
 from harness.records.cause_groups import signature_of
-from harness.run_result import Guarantee, RunResult
+from harness.run_result import CheckerResult, Guarantee, RunResult
 from reports.fault_counts import crashes_phrase
 from reports.wording import counted, fact_amount, fact_name
 
@@ -33,7 +34,7 @@ def guarantees(
         return []
     broken = [*causes, *(cause for run in runs for cause in _violated(run))]
     runs = [run for run in runs if run.valid is True]
-    checkers = {name: one for run in runs for name, one in run.checkers.items() if not one.same_as}
+    checkers = checkers_of(runs)
     traits = {name: stored_traits(name, checker) for name, checker in checkers.items()}
     broken_rules = {(cause.checker, cause.anomaly) for cause in broken}
     ticked = {
@@ -43,25 +44,12 @@ def guarantees(
         checkers.pop(name, None)
     if any(traits[name].promise == "data" for name, _ in broken_rules if name in traits):
         checkers = {name: one for name, one in checkers.items() if not traits[name].rests_on_data}
-    checkers = dict(sorted(checkers.items(), key=lambda one: not traits[one[0]].is_main))
     totals = _totals(runs)
-    crashes = crashes_phrase(runs)
-    # The crashes are named once, in the last line that is about them.
-    of_crashes = [name for name in checkers if traits[name].is_about_crashes][-1:]
-    found = []
-    for name, checker in checkers.items():
-        for tick in traits[name].ticks:
-            facts = [fact for fact, _ in _FACT.findall(tick.evidence)]
-            is_promised = not tick.is_optional or {*facts} <= {*totals, *checker.facts}
-            if not is_promised or (name, tick.invariant) in broken_rules:
-                continue
-            words = _filled(tick.words, totals, checker.facts)
-            shown = _filled(tick.evidence, totals, checker.facts)
-            shown += f", through {crashes}" if crashes and name in of_crashes else ""
-            if any(totals[fact] for fact, _ in _FACT.findall(tick.caveat)):
-                shown += f"; {_filled(tick.caveat, totals, checker.facts)}"
-            is_exercised = not facts or totals[facts[0]] > 0
-            found.append(Guarantee(words, shown if is_exercised else ""))
+    found = [
+        line
+        for name, tick, line in tick_lines(runs, checkers)
+        if (name, tick.invariant) not in broken_rules
+    ]
     for name, checker in checkers.items():
         if checker.user_defined and not traits[name].ticks:
             numbers = [fact for fact, value in checker.facts.items() if type(value) is int]
@@ -75,6 +63,47 @@ def guarantees(
         found.append(Guarantee(f"{one.workload}: {one.kind} after the faults ({why})", ""))
     missing = unanswered_kinds(run.facts for run in runs)
     return found + [Guarantee(f"{one.workload}: the operation {one.kind}", "") for one in missing]
+
+
+def checkers_of(runs: Sequence[RunResult]) -> dict[str, CheckerResult]:
+    """Return the checkers of `runs` by name, without those that only repeat another."""
+    return {
+        name: checker
+        for run in runs
+        for name, checker in run.checkers.items()
+        if not checker.same_as
+    }
+
+
+def tick_lines(
+    runs: Sequence[RunResult], checkers: Mapping[str, CheckerResult]
+) -> list[tuple[str, Tick, Guarantee]]:
+    """Return the checker's name, the tick and its line for all that `checkers` have promised.
+
+    The lines have the sums of `runs`, whatever their verdicts.
+    """
+    traits = {name: stored_traits(name, checker) for name, checker in checkers.items()}
+    names = sorted(checkers, key=lambda name: not traits[name].is_main)
+    totals = _totals(runs)
+    # The crashes are named once, in the last line that is about them. The line of the reference
+    # cluster says itself which writes came before a crash.
+    crashes = "" if "acked_before_crash" in totals else crashes_phrase(runs)
+    of_crashes = [name for name in names if traits[name].is_about_crashes][-1:]
+    lines = []
+    for name in names:
+        own_facts = checkers[name].facts
+        for tick in traits[name].ticks:
+            facts = [fact for fact, _ in _FACT.findall(tick.evidence)]
+            if tick.is_optional and not {*facts} <= {*totals, *own_facts}:
+                continue
+            words = _filled(tick.words, totals, own_facts)
+            shown = _filled(tick.evidence, totals, own_facts)
+            shown += f", through {crashes}" if crashes and name in of_crashes else ""
+            if any(totals[fact] for fact, _ in _FACT.findall(tick.caveat)):
+                shown += f"; {_filled(tick.caveat, totals, own_facts)}"
+            is_exercised = not facts or totals[facts[0]] > 0
+            lines.append((name, tick, Guarantee(words, shown if is_exercised else "")))
+    return lines
 
 
 def _violated(run: RunResult) -> Iterator[Cause]:
@@ -110,8 +139,7 @@ def guarantee_table(found: Sequence[Guarantee]) -> list[str]:
     """Return guarantees as lines of text, with their evidence in a column."""
     width = max((len(words) for words, _ in found), default=0)
     return [
-        f"{'✓' if evidence else '–'} {words:<{width}}   {evidence or 'not exercised'}"
-        for words, evidence in found
+        f"{line.mark} {line.words:<{width}}   {line.evidence or 'not exercised'}" for line in found
     ]
 
 

@@ -1,4 +1,4 @@
-"""The index of a store: one line per run, check and nightly run, newest first.
+"""The index of a store: one line per job, run, check and nightly run, newest first.
 
 `reports.site` shows the same rows with a search.
 """
@@ -17,6 +17,7 @@ import msgspec
 
 from harness.checkers.checker import verdict_word
 from harness.checkers.finding_order import finding_kinds, summary
+from harness.records.job import JOB_PAGE, Job, JobPart, stored_job
 from harness.records.night_evidence import Commit
 from harness.run_result import CheckResult, RunResult
 from harness.store import NotARunFolder, RunFolder, Store
@@ -49,6 +50,13 @@ class IndexRow(msgspec.Struct, frozen=True, kw_only=True):
     """The options of a system that differ from its defaults."""
     planted: str = ""
     """The bugs that were planted in the nodes."""
+    job: Job | None = None
+    """The job that a run is part of. The row of its main run stands for the whole job."""
+
+    @property
+    def parts(self) -> tuple[JobPart, ...]:
+        """The parts of the job that this row stands for, if any."""
+        return self.job.parts if self.job and self.job.main_run == self.started else ()
 
     @property
     def path(self) -> str:
@@ -58,8 +66,8 @@ class IndexRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def index_rows(store: Store) -> list[IndexRow]:
-    """Return a row for every run, check and nightly run of `store`, newest first; none for one
-    whose scenario or results lie behind a link that leaves the store.
+    """Return a row for every job, run, check and nightly run of `store`, newest first; none for
+    one whose scenario or results lie behind a link that leaves the store.
     """
     return StoreIndex(store).rows()
 
@@ -76,6 +84,16 @@ class StoreIndex:
 
     def rows(self) -> list[IndexRow]:
         """See `index_rows`."""
+        rows = self.rows_of_folders()
+        jobs = {(row.name, row.started) for row in rows if row.parts}
+        return [
+            row
+            for row in rows
+            if row.parts or not row.job or (row.name, row.job.main_run) not in jobs
+        ]
+
+    def rows_of_folders(self) -> list[IndexRow]:
+        """Return the `rows`, and one for each further part of a job."""
         root = str(self._store.root)
         read = {}
         for top, are_nights in ((root, False), (f"{root}/nights", True)):
@@ -148,7 +166,7 @@ def _row(store: Store, folder: RunFolder) -> IndexRow:
         results = folder.read_results()
     except NotARunFolder:
         results = RunResult.of(_planned(folder))
-    return IndexRow(
+    row = IndexRow(
         verdict=_verdict(results),
         workload=str(results.workload),
         world=str(results.world),
@@ -162,6 +180,17 @@ def _row(store: Store, folder: RunFolder) -> IndexRow:
         commits=_commits([results.commit]),
         options=options_phrase(results.system_options),
         planted=planted_bug(str(results.bug), str(results.compat)),
+        job=stored_job(results),
+    )
+    if not row.job or not row.parts:
+        return row
+    return msgspec.structs.replace(
+        row,
+        verdict=verdict_word(row.job.valid),
+        seed="",
+        duration="",
+        remark=row.job.reason or row.remark,
+        link=f"{row.path}/{JOB_PAGE}" if (folder.path / JOB_PAGE).exists() else row.link,
     )
 
 

@@ -28,6 +28,7 @@ from harness.history.shown import printable
 from harness.manual import with_installed_pages
 from harness.records.cause_groups import signature_of
 from harness.records.explanation import Explanation
+from harness.records.job import JOB_PAGE, stored_job
 from harness.records.night_evidence import Commit
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
@@ -149,6 +150,8 @@ def render(data: ReportData) -> str:
         headline=headline(results, found, len(evidence), needed, data.explanation.needed_faults),
         short_stories=data.short_stories,
         scope=_scope(results),
+        job=stored_job(results),
+        job_page=JOB_PAGE,
         is_thin=results.valid is True and bool(results.search and results.search.thin),
         proved=guarantees([of_all_seeds(results)]),
         faults=faults_phrase([of_all_seeds(results)]),

@@ -142,10 +142,16 @@ def reproduce_command(results: Mapping[str, Any]) -> str:
 
 
 def shrink_command(results: RunResult) -> str:
-    """Return the command that shrinks a failing run; an empty string if it passed or cannot be
-    replayed.
+    """Return the command that shrinks a failing run; an empty string if there is none.
+
+    Real nodes of the reference cluster have no replay, but their run is shrunk in simulation.
     """
-    command, replay = reproduce_command(results), as_called(f"{REPRISE} replay ")
-    if results.valid is not False or not command.startswith(replay):
+    if results.valid is not False:
         return ""
-    return as_called(f"{REPRISE} shrink ") + command.removeprefix(replay)
+    command, shrink = reproduce_command(results), as_called(f"{REPRISE} shrink ")
+    replay, rerun = as_called(f"{REPRISE} replay "), as_called(f"{REPRISE} run --scenario ")
+    if command.startswith(replay):
+        return shrink + command.removeprefix(replay)
+    if command.startswith(rerun) and not results.system:
+        return shrink + command.removeprefix(rerun).replace("/scenario.toml", "", 1)
+    return ""

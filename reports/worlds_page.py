@@ -1,24 +1,27 @@
-"""The one page of a scenario that ran in several worlds, such as the main job.
+"""The one page of a job: a scenario that ran in several worlds, such as the main job.
 
-It has the sums that the console prints, and links the report of each part.
+It has the lines that the console prints, and links the report of each part.
 """
 
 import os
 from collections.abc import Sequence
 from itertools import zip_longest
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-from harness.checkers.checker import UNKNOWN, merge_valid, verdict_word
-from harness.checkers.finding_order import summary as summary_of
+from harness.checkers.checker import UNKNOWN, verdict_word
+from harness.records.job import JOB_PAGE, JobPart, job_of, main_part
+from harness.records.night_evidence import Commit
 from harness.run_result import Guarantee, Summary
+from harness.store import write_atomically
 from reports.catalogue import window_of
 from reports.fault_counts import faults_phrase
 from reports.guarantees import guarantees
+from reports.job_lines import job_guarantees, rollbacks_phrase
 from reports.page import render_template
 from reports.services import slowdown_phrase
-
-PAGE: Final = "summary.html"
+from reports.verdicts import planted_bug, reproduce_command, shrink_command
+from reports.wording import start_phrase
 
 
 class Part(NamedTuple):
@@ -29,55 +32,64 @@ class Part(NamedTuple):
     reason: str
     proved: list[Guarantee]
     faults: str
+    reproduce: str
+    shrink: str
     link: str
     link_from_latest: str
     """A browser does not know that ``STORE/latest`` leads one folder deeper."""
 
 
 def write_worlds_page(summaries: Sequence[Summary], places: Sequence[str]) -> str:
-    """Write the page into the folder of the last run, and return its path; ``""`` without a run.
+    """Write the page into the folder of each run; return that of the main run, or ``""``.
 
     `places` say what was to run in each world. After an interrupt there are fewer `summaries`.
     """
-    folders = [Path(one.run) for one in summaries if one.run]
-    if not folders:
-        return ""
-    unfinished = Summary(valid=UNKNOWN).replace(failed="this part did not finish")
-    pairs = [(one or unfinished, place) for one, place in zip_longest(summaries, places)]
-    parts = [_part(one, place, folders[-1]) for one, place in pairs]
-    valid = merge_valid([one.valid for one, _ in pairs])
-    verdict = verdict_word(valid)
+    for folder in [Path(run) for summary in summaries for run in summary.kept_runs]:
+        write_atomically(folder / JOB_PAGE, _render(summaries, places, folder).encode())
+    main = main_part(summaries)
+    return str(Path(main.run, JOB_PAGE)) if main.run else ""
+
+
+def _render(summaries: Sequence[Summary], places: Sequence[str], folder: Path) -> str:
+    job, main = job_of(summaries, places), main_part(summaries)
+    parts = [
+        _part(summary or Summary(), part, folder)
+        for summary, part in zip_longest(summaries, job.parts)
+    ]
+    verdict = verdict_word(job.valid)
     worst = next(part for part in parts if part.verdict == verdict)
-    accepted = [group for one in summaries for group in one.accepted]
+    accepted = [group for summary in summaries for group in summary.accepted]
     passed = f"No {'new ' if accepted else ''}violation with {', then '.join(places)}."
-    page = render_template(
+    return render_template(
         "worlds.html",
         verdict=verdict,
-        subject=next(one.workload for one in summaries if one.run),
-        headline=passed if valid is True else f"With {worst.place}: {worst.reason}.",
-        proved=guarantees(summaries) if valid is True else [],
+        subject=main.workload,
+        headline=passed if job.valid is True else f"With {worst.place}: {worst.reason}.",
+        proved=[] if job.valid == UNKNOWN else job_guarantees(summaries, places),
         faults=faults_phrase(summaries),
+        rollbacks=rollbacks_phrase(summaries),
         window=window_of(summaries),
-        window_scope=" and ".join(places[: len(summaries)]),
+        window_scope=" and ".join(places) if job.valid is True else "all runs of this job",
         slowed=[*filter(None, map(slowdown_phrase, summaries))],
+        planted=planted_bug(main.bug, main.compat),
+        commit=Commit.of(main.commit),
+        started=start_phrase(main.started),
         accepted=accepted,
         parts=parts,
         worst=worst,
     )
-    path = folders[-1] / PAGE
-    path.write_text(page, encoding="utf-8")
-    return str(path)
 
 
-def _part(summary: Summary, place: str, folder: Path) -> Part:
-    finding = next(map(summary_of, summary.evidence), "no checker gave a reason")
+def _part(summary: Summary, part: JobPart, folder: Path) -> Part:
     latest = folder.parent.parent / "latest"
     return Part(
-        place=place,
-        verdict=verdict_word(summary.valid),
-        reason="" if summary.valid is True else summary.get("failed", finding),
+        place=part.place,
+        verdict=verdict_word(part.valid),
+        reason=part.reason,
         proved=guarantees([summary]),
         faults=faults_phrase([summary]),
+        reproduce="" if part.valid is True else reproduce_command(summary),
+        shrink=shrink_command(summary),
         link=os.path.relpath(summary.report, folder) if summary.run else "",
         link_from_latest=os.path.relpath(summary.report, latest) if summary.run else "",
     )

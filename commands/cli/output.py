@@ -33,6 +33,7 @@ from harness.history.shown import printable
 from harness.manual import with_installed_pages
 from harness.records.cause_groups import groups_of_run, signature_of
 from harness.records.failure_cause import Cause
+from harness.records.job import job_of
 from harness.run_result import RunResult, Summary
 from harness.store import NotARunFolder, open_run
 from harness.verdict import STIMULI
@@ -45,6 +46,7 @@ from reports.crash_lines import crash_of_story, first_card
 from reports.fault_counts import faults_phrase
 from reports.guarantees import guarantee_table, guarantees
 from reports.incidents import accepted_phrase, incidents
+from reports.job_lines import job_guarantees, rollbacks_phrase
 from reports.services import (
     cluster_phrase,
     limit_phrases,
@@ -66,6 +68,7 @@ CAUSES_SHOWN = 10
 """Further causes are shown only if they have a kept run."""
 PAGES_MAX = 40
 """For further runs of a search, `reprise report` writes the page."""
+_PART_ENDS: Final = {True: "passed", False: "failed", UNKNOWN: "gave no verdict"}
 _EXCUSED: Final = "  excused:   "
 """The label of the only lines that a terminal shows in grey."""
 
@@ -139,7 +142,8 @@ def print_summary(
         lines.append(f"  debug:     {CALLED} replay {shlex.quote(summary.run)} --debug")
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
-    if summary.valid is False and as_called(summary.command).startswith(f"{CALLED} replay "):
+    is_replayable = as_called(summary.command).startswith(f"{CALLED} replay ")
+    if summary.valid is False and (is_replayable or not summary.system):
         lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
     lines += _how_to_accept(summary)
     lines += _accepted_lines(summary) if verbose else _accepted_in_short([summary])
@@ -283,6 +287,7 @@ def _sharing_hint(summary: Summary) -> list[str]:
 
 def _went_through(summary: Summary, *, verbose: bool) -> list[str]:
     return [
+        *wrapped("  rollback:  ", rollbacks_phrase([summary])),
         *wrapped("  faults:    ", faults_phrase([summary])),
         *wrapped("  cluster:   ", cluster_phrase([summary])),
         *gap_lines(summary, None if verbose else PASS_LINES),
@@ -316,27 +321,41 @@ def _tested(summary: Summary) -> list[str]:
 
 
 def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str = "") -> None:
-    """Print what one scenario came to in several worlds: first those where it did not pass, then
-    the others together. `places` say what ran in each, and `page` shows them all.
+    """Print a job: first the parts that did not pass, and then the verdict of all together.
+
+    `places` say what ran in each part, and `page` shows them all.
     """
-    passed = [
-        (one, place) for one, place in zip(summaries, places, strict=False) if one.valid is True
-    ]
-    for summary in sorted(summaries, key=lambda one: one.valid is not False):
+    for summary in sorted(summaries, key=lambda part: part.valid is not False):
         if summary.valid is not True and "failed" not in summary:
             print_summary(summary)
-    if not passed:
+            click.echo()
+    print_job_verdict(summaries, places, page)
+
+
+def print_job_verdict(summaries: Sequence[Summary], places: Sequence[str], page: str) -> None:
+    """Print the last lines of a job, unless no part has come to a verdict."""
+    runs = [summary for summary in summaries if "failed" not in summary]
+    if not runs:
         return
-    runs = [one for one, _ in passed]
-    where = ", then ".join(place for _, place in passed)
-    where += _accepted_phrase(runs)
-    if len(passed) == len(places):
-        lines = [f"VALID  {runs[0].workload}: {where}"]
-    elif len(passed) == len(summaries):  # so no other part has printed a verdict
-        lines = [f"UNKNOWN  {runs[0].workload}: stopped early; passed only with {where}"]
-    else:
-        lines = [f"passed only with {where}:"]
-    lines += [*guarantee_lines(runs), *wrapped("  faults:    ", faults_phrase(runs))]
+    job = job_of(summaries, places)
+    where = ", then ".join(places)
+    if (
+        job.valid == UNKNOWN
+        and len(summaries) < len(places)
+        and all(run.valid is True for run in summaries)
+    ):
+        where = f"stopped early; passed only with {', then '.join(places[: len(summaries)])}"
+    elif job.valid is not True:
+        where = ", then ".join(f"{part.place} {_PART_ENDS[part.valid]}" for part in job.parts)
+    verdict = verdict_word(job.valid).upper()
+    lines = [f"{verdict}  {runs[0].workload}: {where}{_accepted_phrase(runs)}"]
+    lines += [f"  {line}" for line in guarantee_table(job_guarantees(summaries, places))]
+    lines += wrapped("  rollback:  ", rollbacks_phrase(runs))
+    if job.valid is not True:
+        lines += wrapped("  why:       ", job.reason.partition("\n")[0])
+        _print_lines([*lines, f"  report:    {page}"] if page else lines)
+        return
+    lines += wrapped("  faults:    ", faults_phrase(runs))
     lines += wrapped("  cluster:   ", cluster_phrase(runs))
     lines += _accepted_in_short(runs)
     lines += [line for one in runs for line in _allowed_lines(one)]

@@ -6,6 +6,7 @@ import os
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from typing import Any
 
 import click
@@ -28,15 +29,16 @@ from commands.cli.options import (
     system_option,
     verbose_option,
 )
-from commands.cli.output import finish, print_json, print_notice, print_worlds
+from commands.cli.output import finish, print_job_verdict, print_json, print_notice, print_worlds
 from commands.cli.parameter_types import LIST
 from commands.cli.progress import progress
 from commands.cli.workload_list import WorkloadCommand
-from harness.checkers.checker import merge_valid
+from harness.checkers.checker import UNKNOWN, merge_valid
 from harness.errors import RunFailed, UserMistake
+from harness.records.job import main_part, store_job
 from harness.run_result import Summary
 from harness.scenario import Scenario
-from harness.store import Store
+from harness.store import Store, open_run
 from reports.wording import counted
 
 QUICK_S = 1.0
@@ -73,8 +75,8 @@ def command(**values: Any) -> int:
     In simulation, the reference cluster runs up to 100 seeds and stops at the first that is not
     valid; with --seed it runs only that one.
 
-    Without WORKLOAD and --system, test the three guarantees of the reference cluster: first in 40
-    simulated seeds, then on real processes.
+    Without WORKLOAD and --system, test the three guarantees of our Raft cluster: first in 40
+    simulated seeds, then on real processes, or on the real nodes of --world.
     """
     request = request_from(values)
     source = click.get_current_context().get_parameter_source("hosts")
@@ -112,9 +114,34 @@ def _first_workload(request: Request) -> str:
 
 
 def _run(request: Request) -> int:
+    from commands.cli.world_comparison import compare
+
+    scenarios = _scenarios(request)
+    seek_mounted_disks(scenarios)
+    prepare_worlds(*scenarios, reach=request.reach, subject=request.subject)
+    summaries = _in_each_world(scenarios, request)
+    if request.accept and request.accept_all:
+        print_notice(write_accepted(request.accept, summaries))
+    # After Ctrl-C, a part that never ran is no pass.
+    missing = [UNKNOWN] * (len(scenarios) - len(summaries))
+    valid = merge_valid([*(summary.valid for summary in summaries), *missing])
+    if request.json and len(scenarios) == 1:
+        print_json(summaries[0])
+    elif request.json:
+        main = main_part(summaries)
+        stored = open_run(Path(main.run)).read_results() if main.run else {}
+        of_job = {"valid": valid, "runs": summaries, "comparison": compare(summaries)}
+        print_json({**stored, **main, **of_job})
+    if any("failed" in summary for summary in summaries):
+        return Exit.INTERNAL
+    return exit_for(valid, interrupted=any(summary.interrupted for summary in summaries))
+
+
+def _scenarios(request: Request) -> list[Scenario]:
+    """Return the scenario of each world. The main job begins in simulation, whatever its world."""
     from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
+    from commands.campaign.run.world_errors import UnsupportedByWorld
     from commands.cli.scenarios import scenarios_from
-    from commands.cli.world_comparison import compare, print_comparison
 
     workload = request.workload or request.subject.default_workload()
     worlds: tuple[str, ...] = (request.subject.default_world,)
@@ -125,33 +152,22 @@ def _run(request: Request) -> int:
         else:
             worlds += ("local",)
     scenarios = scenarios_from(request, workload=workload, worlds=worlds)
-    seek_mounted_disks(scenarios)
-    prepare_worlds(*scenarios, reach=request.reach, subject=request.subject)
-    summaries = _in_each_world(scenarios, request)
-    if request.accept and request.accept_all:
-        print_notice(write_accepted(request.accept, summaries))
-    valid = merge_valid([summary.valid for summary in summaries])
-    result: dict[str, Any] = summaries[0]
-    if len(scenarios) > 1:
-        result = {"valid": valid, "runs": summaries, "comparison": compare(summaries)}
-        if request.verbose and not (request.json and request.quiet):
-            print_comparison(result["comparison"])
-    if request.json:
-        print_json(result)
-    if any("failed" in summary for summary in summaries):
-        return Exit.INTERNAL
-    return exit_for(valid, interrupted=any(summary.interrupted for summary in summaries))
+    is_main_job = request.workload is None and request.seed is None
+    if is_main_job and not any(scenario.simulated for scenario in scenarios):
+        simulated = msgspec.structs.replace(request, worlds=("sim",))
+        try:
+            return scenarios_from(simulated, workload=workload, worlds=()) + scenarios
+        except UnsupportedByWorld as refusal:
+            print_notice(f"only real nodes run: {refusal}")
+    return scenarios
 
 
 def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]:
     """Run the scenarios and print what they came to; after Ctrl-C, those that have ended."""
-    from reports.worlds_page import write_worlds_page
-
     store, start_time = Store(request.store), start_time_now()
-    silent = request.json and request.quiet
-    together = len(scenarios) > 1 and not request.verbose
     summaries: list[Summary] = []
     places = [request.subject.describe_nodes(scenario) for scenario in scenarios]
+    is_job = len(scenarios) > 1
     try:
         for number, scenario in enumerate(scenarios):
             try:
@@ -160,22 +176,56 @@ def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]
                 if len(scenarios) == 1:
                     raise
                 click.echo(f"reprise: {scenario.world}: {failure}", err=True)
-                unknown = Summary(world=scenario.world, valid="unknown")
-                summaries.append(unknown.replace(failed=str(failure)))
-                continue
+                summary = Summary(world=scenario.world, valid="unknown").replace(
+                    failed=str(failure)
+                )
             summaries.append(summary)
             if summary.is_search:
-                places[number] = counted(summary.seeds, "simulated seed")
-            finish(summary, quiet=silent or together, verbose=request.verbose)
+                places[number] = _seeds_phrase(summary)
+            # In one world too, a main job that does not pass ends with its guarantees.
+            is_job |= request.workload is None and summary.valid is not True
             if summary.interrupted:
                 break
+            if len(summaries) < len(scenarios):
+                # If this process is killed now, the parts so far must not stand as a pass.
+                _store_job(store, summaries, places)
     finally:
-        page = write_worlds_page(summaries, places) if len(scenarios) > 1 else ""
-        if together and not silent:
-            print_worlds(summaries, places, page)
-        elif page and not silent:
-            click.echo(f"report of all worlds: {page}")
+        page = _store_job(store, summaries, places) if is_job else ""
+        _report(summaries, places, page, request)
     return summaries
+
+
+def _seeds_phrase(summary: Summary) -> str:
+    """Return the seeds to which a search owes its verdict."""
+    seeds = counted(summary.seeds, "simulated seed")
+    invalid = len(summary.seeds_not_valid) - summary.seeds_unknown
+    return f"{invalid} of {seeds}" if 0 < invalid < summary.seeds else seeds
+
+
+def _store_job(store: Store, summaries: list[Summary], places: list[str]) -> str:
+    """Store the job as it stands, and return the path of its page."""
+    from reports.worlds_page import write_worlds_page
+
+    store_job(store, summaries, places)
+    return write_worlds_page(summaries, places)
+
+
+def _report(summaries: list[Summary], places: list[str], page: str, request: Request) -> None:
+    """Write the report of each run, and print the verdict. Only a job has a `page`."""
+    from commands.cli.world_comparison import compare, print_comparison
+
+    silent = request.json and request.quiet
+    together = bool(page) and not request.verbose
+    for summary in summaries:
+        if summary.run:
+            finish(summary, quiet=silent or together, verbose=request.verbose)
+    if silent or not page:
+        return
+    if together:
+        print_worlds(summaries, places, page)
+    else:
+        print_comparison(compare(summaries))
+        print_job_verdict(summaries, places, page)
 
 
 def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time: str) -> Summary:

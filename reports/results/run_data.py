@@ -22,6 +22,7 @@ from harness.fetching import require
 from harness.history.columns import Events
 from harness.history.operation import Operation
 from harness.records.failure_cause import signatures_of
+from harness.records.job import stored_job
 from harness.store import NotARunFolder, RunFolder
 from reports.results.events import events_of, nemesis_operations, read_events
 
@@ -57,9 +58,12 @@ class Result:
     @property
     def valid(self) -> Valid | None:
         """True, False, or ``"unknown"``, which is no pass and is false; None if the run did not
-        finish.
+        finish. The run that stands for a job has the verdict of the whole job.
         """
         found: Valid | None = self.data.get("valid")
+        job = stored_job(self.data)
+        if job and job.main_run == self.data.get("started"):
+            found = job.valid
         return UNKNOWN if found == "unknown" else found
 
     @property

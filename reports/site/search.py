@@ -20,7 +20,7 @@ def matching(rows: Sequence[IndexRow], wanted: Mapping[str, str]) -> list[IndexR
     return [
         row
         for row in rows
-        if all(getattr(row, name) == wanted[name] for name in CHOICES if wanted.get(name))
+        if all(wanted[name] in _values(row, name) for name in CHOICES if wanted.get(name))
         and all(word in _text(row) for word in words)
         and (not since or _day(row) >= since)
         and (not until or _day(row) <= until)
@@ -29,13 +29,22 @@ def matching(rows: Sequence[IndexRow], wanted: Mapping[str, str]) -> list[IndexR
 
 def choices(rows: Sequence[IndexRow]) -> dict[str, list[str]]:
     """Return the values that occur in `rows`, by field."""
-    return {name: sorted({getattr(row, name) for row in rows} - {""}) for name in CHOICES}
+    return {
+        name: sorted({value for row in rows for value in _values(row, name)}) for name in CHOICES
+    }
+
+
+def _values(row: IndexRow, name: str) -> set[str]:
+    """Return what a row has in one of `CHOICES`. A job has the worlds of all its parts."""
+    of_parts = [part.world for part in row.parts] if name == "world" else []
+    return {getattr(row, name), *of_parts} - {""}
 
 
 def _text(row: IndexRow) -> str:
     fields = (row.name, row.started, row.workload, row.world, row.seed, row.remark, row.version)
     commits = (f"{commit.id} {commit.subject}" for commit in row.commits)
-    return " ".join((row.verdict, row.kind, row.options, *fields, *commits)).casefold()
+    parts = (f"job {part.world} {part.reason}" for part in row.parts)
+    return " ".join((row.verdict, row.kind, row.options, *fields, *commits, *parts)).casefold()
 
 
 def _day(row: IndexRow) -> str:

@@ -97,7 +97,7 @@ class _Site:
     def show_folder(self, path: str) -> str:
         """Show a run, check or nightly run."""
         folder = self._existing(path)
-        row = next((row for row in self._index.rows() if row.path == path), None)
+        row = next((row for row in self._index.rows_of_folders() if row.path == path), None)
         if row is None:
             abort(404)
         files = stored_files(self._root, folder)

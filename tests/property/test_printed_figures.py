@@ -8,15 +8,16 @@ import io
 import re
 from collections import Counter
 from contextlib import chdir, redirect_stdout
+from itertools import permutations
 
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from cluster.trace import Applied, Fault, Halted, HitPoint, Stopped
+from cluster.trace import Applied, Fault, Halted, HitPoint, Started, Stopped
 from commands.cli import main
 from harness.history.operation import NEMESIS
-from harness.store import open_run
+from harness.store import Store, open_run
 from harness.toml_writer import dumps
 
 pytestmark = pytest.mark.slow
@@ -155,36 +156,89 @@ def replays_after_kills(trace):
 
 def replayed_epochs(trace):
     """Return how many registrations were replayed without a change, by whether epochs are equal."""
-    counts, begun = Counter(), set()
+    counts, begun, counted = Counter(), set(), set()
+    halted = {(event.node, event.incarnation) for event in trace if type(event) is Halted}
     for event in trace:
         place = (event.node, getattr(event, "index", 0))
-        if type(event) is Applied and event.decision.startswith("noop") and event.epoch_entry >= 0:
-            counts[event.epoch_entry == event.epoch_row] += event.replay or place in begun
+        if type(event) is Applied and (event.replay or place in begun):
+            is_repeat = place in counted and (event.node, event.incarnation - 1) in halted
+            if event.decision.startswith("noop") and event.epoch_entry >= 0 and not is_repeat:
+                counts[event.epoch_entry == event.epoch_row] += 1
+            counted.add(place)
         has_written = type(event) is HitPoint and re.match(r"reg\.(mid|after_[sr])", event.point)
         if type(event) is Applied or (has_written and event.action in ("kill", "power")):
             begun.add(place)
     return counts
 
 
-def assert_guarantees_are_true(text, stored):
+def writes_at_risk(stored):
+    """Return how many writes came before a crash, and before two of three nodes lost power."""
     trace, history = stored.read_trace(), stored.read_history().operations
+    acknowledged = [
+        op.time_ns for op in history if op.type == "ok" and op.f in ("write", "register")
+    ]
+    outages = []
+    for crash in (e for e in trace if type(e) is Stopped and e.cause in ("kill", "power")):
+        starts = [e for e in trace if type(e) is Started and e.node == crash.node]
+        # By its place, not its time: a simulated node's clock runs ahead while it starts.
+        ends = [trace.index(start) for start in starts if start.incarnation > crash.incarnation]
+        outages += [(crash, end) for end in ends[:1]]
+    dark = [(crash, end) for crash, end in outages if crash.cause == "power"]
+    together = [
+        first.at_ns
+        for (first, end), (second, _) in permutations(dark, 2)
+        if first.node != second.node and trace.index(first) < trace.index(second) < end
+    ]
+    return [
+        sum(any(at_ns <= crash_ns for crash_ns in crashes) for at_ns in acknowledged)
+        for crashes in ([crash.at_ns for crash, _ in outages], together)
+    ]
+
+
+def counted_figures(stored):
+    """Return the figures of each line of a verdict, by a pattern for that line."""
+    trace = stored.read_trace()
     replays, epochs = replays_after_kills(trace), replayed_epochs(trace)
     halts = [e for e in trace if type(e) is Halted and e.error_class == "LocalEpochRollback"]
+    exits = [(e.node, e.incarnation) for e in trace if type(e) is Stopped and e.exit_code == 78]
+    ended = Counter(halt.node for halt in halts if (halt.node, halt.incarnation) in exits)
     rollbacks = len({halt.index for halt in halts})
-    writes = sum(op.type == "ok" and op.f in ("write", "register") for op in history)
-    expected = {
+    return {
         r"snapshot N kills?, and N entr": [sum(map(bool, replays)), sum(replays)],
-        r"nothing N of N at all restarts, and N of an older": [*[epochs[True]] * 2, epochs[False]],
-        r"replica N of N, at N replicas? and N start": [
+        r"equal epoch changed nothing N of N": [epochs[True]] * 2,
+        r"older epoch changed nothing N of N": [epochs[False]] * 2,
+        r"replica N of N, at N replicas?; N again": [
             rollbacks,
             rollbacks,
-            len({halt.node for halt in halts}),
-            len({(halt.node, halt.incarnation) for halt in halts}),
+            len(ended),
+            sum(times > 1 for times in ended.values()),
         ],
-        r"survived N of N": [writes, writes],
+        r"survived N before a crash, N before a majority": writes_at_risk(stored),
     }
-    for pattern, figures in expected.items():
+
+
+def assert_guarantees_are_true(text, *runs):
+    counted = [counted_figures(stored) for stored in runs]
+    for pattern in counted[0]:
+        figures = [*map(sum, zip(*(of_run[pattern] for of_run in counted), strict=True))]
         assert numbers(pattern, text) == (figures if figures[0] else []), pattern
+
+
+@pytest.mark.real
+def test_the_figures_of_the_main_job_equal_naive_counts(tmp_path, capsys):
+    """They are the sums of a simulated seed and of real processes, which restart once at a halt."""
+    short = ["--seed", "0", "--nodes", "3", "--time-limit", "2", "--nemesis", "kill"]
+
+    assert main(["run", *short, "--quiet", "--store", str(tmp_path)]) == 0
+
+    text = " ".join(capsys.readouterr().out.split())
+    real, simulated = Store(tmp_path).runs()
+    assert_guarantees_are_true(text, simulated, real)
+    assert listed_faults(text) == counted_faults(simulated) + counted_faults(real)
+    assert all(map(all, counted_figures(real).values()))
+    halts = Counter(e.node for e in real.read_trace() if type(e) is Stopped and e.exit_code == 78)
+    assert max(halts.values()) == 2
+    assert "rollback: after-snapshot on real nodes" in text
 
 
 def test_the_figures_of_the_cluster_equal_naive_counts(tmp_path, thorough):
@@ -197,14 +251,18 @@ def test_the_figures_of_the_cluster_equal_naive_counts(tmp_path, thorough):
         seed=st.integers(0, 10_000),
         poison=st.sampled_from(["none", "rollback"]),
         aimed_kill=st.booleans(),
+        aimed_power_loss=st.booleans(),
+        halt_strike=st.sampled_from(["none", "kill-follower"]),
     )
-    def check(faults, seed, poison, aimed_kill):
-        options = {"poison": poison, "halt_strike": "none", "aimed_kill": aimed_kill}
+    def check(*, faults, seed, poison, aimed_kill, aimed_power_loss, halt_strike):
+        options = {"poison": poison, "halt_strike": halt_strike, "aimed_kill": aimed_kill}
+        options |= {"aimed_power_loss": aimed_power_loss}
         options |= {"rollback": "new-row"} if poison == "rollback" else {}
         scenario = {"workload": "registry", "nodes": 3, "seed": seed, "time_limit_s": 3.0, **faults}
         text, stored = run(tmp_path, {**scenario, "options": options})
         verdicts[text.split()[0]] += 1
-        assert_faults_are_true(scenario, text, stored, also=["kill"] * aimed_kill)
+        also = ["kill"] * (aimed_kill or halt_strike != "none") + ["power loss"] * aimed_power_loss
+        assert_faults_are_true(scenario, text, stored, also)
         if text.startswith("VALID"):
             assert_guarantees_are_true(text, stored)
 

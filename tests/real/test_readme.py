@@ -33,7 +33,7 @@ def test_the_first_command_prints_the_kills_and_the_three_guarantees(
 
     shown = re.sub(r"\d[\d,]*", "N", shown_after("run"))
     assert re.sub(r"\d[\d,]*", "N", capsys.readouterr().out).startswith(shown)
-    assert (code, shown.count("✓")) == (0, 4)
+    assert (code, shown.count("✓")) == (0, 5)
 
 
 @pytest.mark.second_python

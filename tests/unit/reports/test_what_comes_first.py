@@ -199,7 +199,7 @@ def test_the_page_of_two_worlds_has_the_sums_of_the_terminal(
 
     page, printed = Path(path).read_text(), capsys.readouterr().out
     assert f">{word}</h1>" in page
-    assert ("208 starts" in page) is ("208 starts" in printed) is (word == "Valid")
+    assert ("208 starts" in page) is ("208 starts" in printed) is (len(verdicts) == 2)
     assert page.count('href="report.html"') == len(verdicts)
     assert path in printed
 
@@ -228,7 +228,8 @@ def test_the_folder_of_a_run_has_the_name_of_its_system() -> None:
 def test_the_page_of_two_worlds_has_links_that_hold_from_latest(tmp_path: Path) -> None:
     """A browser resolves them without following that link."""
     runs = [tmp_path / "registry" / start for start in ("1", "2")]
-    runs[-1].mkdir(parents=True)
+    for run in runs:
+        run.mkdir(parents=True)
     parts = [Summary(valid=True).replace(run=str(one), report=f"{one}/r.html") for one in runs]
 
     page = Path(write_worlds_page(parts, ["seeds", "processes"])).read_text()

@@ -1,0 +1,65 @@
+"""A failed job ticks only what its checkers can still vouch for."""
+
+from harness.checkers.reference.durability.acknowledged import Durability
+from harness.checkers.reference.registry.checker import RegistryModel
+from harness.checkers.stored_traits import as_stored
+from harness.run_result import Summary
+from harness.store import RunFolder
+from reports.job_lines import job_guarantees
+
+FACTS = {
+    "replayed_equal_epochs": 1,
+    "replayed_older_epochs": 1,
+    "rollbacks_by_kind": {"at-once": 1},
+    "rollbacks_committed": 1,
+    "acked_before_crash": 1,
+}
+NO_HALT = {"invariant": "I2", "guarantee": "rollbacks halted the replica"}
+
+
+def failed(**findings):
+    checkers = {
+        checker.name: {"valid": True, "facts": FACTS, "traits": as_stored(checker.traits)}
+        for checker in (RegistryModel, Durability)
+    }
+    for name, evidence in findings.items():
+        checkers[name] = {**checkers.get(name, {}), "valid": False, "evidence": evidence}
+    return Summary.of({"valid": False, "facts": FACTS, "checkers": checkers})
+
+
+def marks(summary):
+    """Return the marks of equal epochs, older epochs, rollbacks, synced writes and any others."""
+    return "".join(line.mark for line in job_guarantees([summary], ["seeds"]))
+
+
+def test_a_consequence_breaks_its_own_guarantee_and_no_other():
+    """Writes are lost all the same if another bug was first."""
+    wrong_state = {"invariant": "I7", "is_consequence": True}
+    lost = {"invariant": "I22", "is_consequence": True}
+
+    assert marks(failed(registry=[NO_HALT, wrong_state], durability=[lost])) == "✓✓✗✗"
+
+
+def test_a_cause_beside_the_guarantees_gets_a_line_of_its_own():
+    """It may have broken any of them unseen, so none keeps its tick."""
+    summary = failed(raft=[{"meaning": "nodes must keep the rules of Raft"}])
+
+    assert marks(summary) == "????✗"
+    assert job_guarantees([summary], ["seeds"])[-1].words == "nodes must keep the rules of Raft"
+
+
+def test_a_checker_without_a_verdict_gives_no_tick():
+    """Its facts show only what it has counted."""
+    summary = failed(registry=[NO_HALT])
+    summary.checkers["durability"]["valid"] = "unknown"
+
+    assert marks(summary) == "✓✓✗?"
+
+
+def test_a_cause_of_another_seed_breaks_its_guarantee_too(tmp_path):
+    """A search shows only its first failure, and keeps the runs of further causes."""
+    RunFolder(tmp_path).write_scenario("")
+    RunFolder(tmp_path).write_results(failed(durability=[{"invariant": "I22"}]))
+    other = {"run": str(tmp_path), "cause": "durability: I22", "valid": False}
+
+    assert marks(failed(registry=[NO_HALT]).replace(causes=[other])) == "✓✓✗✗"
