@@ -61,6 +61,7 @@ EDGES = {
     "cluster/worlds/linux/linux_calls.py": "system calls",
     "cluster/worlds/linux/machine_speed.py": "measures the real processor",
     "cluster/worlds/linux/orphans.py": "ends real processes",
+    "cluster/worlds/network/node_tables.py": "runs nft for all nodes at once",
     "cluster/worlds/network/packet_queue.py": "starts the daemon that holds packets",
     "cluster/worlds/network/packet_queue_daemon.py": "packets of the kernel, in real time",
     "cluster/worlds/linux/programs.py": "runs programs of the host",

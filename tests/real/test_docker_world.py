@@ -93,7 +93,7 @@ def test_a_node_may_do_nothing_but_write_its_folder(tmp_path, client):
     seen = {}
 
     def look():
-        (container,) = client.containers.list(filters={"label": f"{RUN}={world._cluster}"})
+        container = client.containers.get(f"reprise-{world._cluster}-n1")
         status = Path(f"/proc/{container.attrs['State']['Pid']}/status").read_text()
         seen.update(line.split(":\t", 1) for line in status.splitlines() if ":\t" in line)
         seen["harness"] = container.exec_run(["python", "-c", "import harness"])
@@ -207,7 +207,33 @@ def test_clients_are_cut_off_and_peers_are_not(tmp_path):
     assert drops.shut["n1"] > 0
     assert sum(drops.cut.values()) > 0
     assert world.trace()
-    assert "reprise_" + world._docker.label not in tables()
+
+
+def test_a_partition_holds_across_a_restart(tmp_path):
+    """It is made while a node is down, and no packet crosses it: two nodes elect nobody."""
+    world = docker_lab.world(tmp_path / "run", config("n1", "n2"))
+    links = [("n1", "n2"), ("n2", "n1")]
+
+    async def leaders():
+        calls = [world.connect(node).call(Request("status", {}), 30 * SECOND) for node, _ in links]
+        return [reply.value["leader"] for reply in await asyncio.gather(*calls)]
+
+    async def scenario():
+        await world.kill("n1")
+        await world.cut(links)
+        await world.kill("n2")
+        await asyncio.gather(world.start("n1"), world.start("n2"))
+        drops = world._docker.network.drops
+        before = drops().cut
+        while any(drops().cut[link] < before[link] + 3 for link in links):
+            await world.sleep(50 * MS)
+        assert not any(await leaders())
+        await world.heal()
+        assert "reprise" not in docker_lab.tables_of(world._cluster)
+        while not all(await leaders()):
+            await world.sleep(50 * MS)
+
+    in_world(world, scenario)
 
 
 @pytest.mark.second_python
@@ -267,7 +293,7 @@ def test_two_worlds_run_side_by_side(tmp_path, client):
         try:
             assert first.running("n1")
             assert second.running("n1")
-            assert len(left_of(client, first._cluster)) == 2
+            assert len(left_of(client, first._cluster)) == 3
         finally:
             await second.down()
         assert (await first.connect("n1").call(Request("status", {}), 10 * SECOND)).status == "ok"
@@ -325,13 +351,13 @@ def test_ctrl_c_leaves_nothing(tmp_path, client):
     ) as process:
         try:
             run, label = process.stdout.readline().split()
-            assert len(left_of(client, run)) == 3
-            assert f"reprise_{label}" in tables()
+            assert len(left_of(client, run)) == 5
+            assert f"reprise_{label}" in docker_lab.tables_of(run)
+            assert label not in tables()
         finally:
             os.killpg(process.pid, signal.SIGINT)
 
     assert left_of(client, run) == []
-    assert f"reprise_{label}" not in tables()
 
 
 def test_an_image_that_is_up_to_date_is_not_built_again(client):

@@ -9,6 +9,7 @@ each test.
 from __future__ import annotations
 
 import os
+import select
 import socket
 import subprocess
 import sys
@@ -66,9 +67,10 @@ def heard(lab: NamespaceLab) -> set[tuple[str, str]]:
 
 def rules_of(lab: NamespaceLab) -> str:
     """Everything that could hold packets up in the lab."""
-    inside = ("nsenter", f"--net={lab.hub}")
-    text = run(*inside, "nft", "list", "tables", "bridge")
+    text = ""
     for namespace in (lab.hub, *(place.namespace for place in lab.places.values())):
+        tables = run("nsenter", f"--net={namespace}", "nft", "list", "tables")
+        text += "".join(line for line in tables.splitlines() if "reprise" in line)
         rules = run("nsenter", f"--net={namespace}", "iptables-save")
         text += "".join(line for line in rules.splitlines() if line.startswith("-A"))
     for place in lab.places.values():
@@ -90,12 +92,15 @@ def test_a_cut_drops_one_direction_and_counts(lab: NamespaceLab, network: HostNe
     assert heard(lab) == everybody
 
 
-def test_clients_are_cut_off_apart_from_nodes(lab: NamespaceLab, network: HostNetwork) -> None:
+def test_clients_are_cut_off_apart_from_nodes(lab: NamespaceLab, tmp_path: Path) -> None:
     """A node shut off from clients still talks to the other nodes."""
-    network.cut_clients(["n3"])
+    changes = ChangeLog(tmp_path, "run")
+    network = HostNetwork(lab.places, label="apart", namespace=lab.client, changes=changes, seed=1)
+    with closing(network):
+        network.cut_clients(["n3"])
 
-    assert set(permutations(lab.addresses, 2)) - heard(lab) == {("n3", CLIENT), (CLIENT, "n3")}
-    assert network.drops().shut["n3"] >= 2
+        assert set(permutations(lab.addresses, 2)) - heard(lab) == {("n3", CLIENT), (CLIENT, "n3")}
+        assert network.drops().shut["n3"] >= 2
 
 
 def test_an_open_connection_outlives_a_cut(lab: NamespaceLab, network: HostNetwork) -> None:
@@ -325,7 +330,7 @@ def test_what_a_killed_harness_left_is_repaired(lab: NamespaceLab, tmp_path: Pat
     assert [line.partition(":")[0] for line in undone] == [
         "queue eth0",
         "iptables-chain REPRISE-dead",
-        "nft-table bridge reprise_dead",
+        "nft-table ip reprise_dead",
     ]
     assert rules_of(lab) == before
     assert lab.passes("n1", "n2") == 3
@@ -376,29 +381,49 @@ def test_no_device_of_the_machine_is_ever_shaped(lab: NamespaceLab, tmp_path: Pa
     changes.close()
 
 
-@pytest.mark.parametrize("is_ours", [True, False])
-def test_faults_spare_another_network_with_the_same_addresses(
-    lab: NamespaceLab, tmp_path: Path, *, is_ours: bool
-) -> None:
-    """Cuts go by the MAC addresses of the run's nodes, and delays by its bridge."""
-    places = {}
-    for number, (name, place) in enumerate(lab.places.items()):
-        link = run("nsenter", f"--net={place.namespace}", "ip", "-br", "link", "show", "eth0")
-        mac = link.split()[2] if is_ours else f"02:00:00:00:00:0{number}"
-        namespace = place.namespace if is_ours else ""
-        places[name] = NodeInterface(address=place.address, namespace=namespace, mac_address=mac)
-    network = HostNetwork(
-        places,
-        label="same",
-        namespace=lab.hub,
-        changes=ChangeLog(tmp_path, "run"),
-        seed=1,
-        bridge="br0" if is_ours else "br1",
-    )
+def test_a_shared_bridge_gets_no_rules(lab: NamespaceLab, tmp_path: Path, monkeypatch) -> None:
+    """As in containers: every fault works, and nft and iptables run only in the nodes."""
+    call, entered = LocalRunner.__call__, set()
+
+    def noting(runner, words, text=""):
+        if words[0].startswith(("nft", "iptables")):
+            entered.add(runner.namespace)
+        assert "bridge" not in text
+        return call(runner, words, text)
+
+    monkeypatch.setattr(LocalRunner, "__call__", noting)
+    monkeypatch.setattr("cluster.worlds.network.faults.has_netem", lambda _run: False)
+    changes = ChangeLog(tmp_path, "run")
+    network = HostNetwork(lab.places, label="shared", namespace="", changes=changes, seed=1)
     with closing(network):
+        network.heal()
+        assert not entered, "a run without faults of links needs no filter"
         network.cut([("n1", "n2")])
         network.cut_clients(["n1"])
         network.degrade([("n2", "n3")], LinkFault(delay_ns=3600 * 1000 * MS))
-        links = [("n1", "n2"), ("c1", "n1"), ("n1", "c1"), ("n2", "n3")]
+        silent = set(permutations(lab.addresses, 2)) - heard(lab)
 
-        assert {lab.passes(*link) for link in links} == {0 if is_ours else 3}
+    assert silent == {("n1", "n2"), (CLIENT, "n1"), ("n2", "n3")}
+    assert entered == {lab.places["n1"].namespace, lab.places["n2"].namespace}
+
+
+def test_a_shut_node_holds_back_its_replies(lab: NamespaceLab, tmp_path: Path) -> None:
+    """Its clients need no table for that, and get the reply after the healing."""
+    changes = ChangeLog(tmp_path, "run")
+    network = HostNetwork(lab.places, label="shut", namespace="", changes=changes, seed=1)
+    with (
+        closing(network),
+        lab.socket("n1", socket.SOCK_STREAM) as listener,
+        lab.socket(CLIENT, socket.SOCK_STREAM) as client,
+    ):
+        listener.listen()
+        client.connect(listener.getsockname())
+        with listener.accept()[0] as server:
+            network.cut_clients(["n1"])
+            server.sendall(b"reply")
+            assert network.drops().shut["n1"] > 0
+            assert not select.select([client], [], [], 0)[0]
+            network.heal()
+            client.settimeout(30)
+
+            assert client.recv(16) == b"reply"

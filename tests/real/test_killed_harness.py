@@ -97,11 +97,12 @@ def wait_until_empty(left):
 
 @pytest.mark.long("variants")
 def test_rules_are_removed_also_if_the_journal_is_lost(journals, left):
-    """The kernel shows which rules have no network any more."""
+    """They end with the containers, which are found by their labels."""
     (journal,) = journals.glob("*/changes/*.json")
     journal.unlink()
 
-    assert any("nft-table" in line for line in clean_up_killed_runs(containers=True))
+    assert "reprise_" in docker_lab.tables_of(journal.stem)
+    clean_up_killed_runs(containers=True)
     wait_until_empty(left)
 
 
@@ -109,7 +110,9 @@ def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path
     """No container, network, rule, mount, process or file is left; a container of somebody
     else is.
     """
-    assert {thing.split(" ")[0] for thing in left()} >= {"container", "file", "network", "nft"}
+    kinds = {thing.split(" ")[0] for thing in left()}
+    assert kinds >= {"container", "file", "network"}
+    assert not kinds & {"nft", "iptables"}, "the machine's own tables were changed"
     words = (
         "run set --world docker --nodes 1 --time-limit 3 -o election_timeout_ms=300 --nemesis "
         "none --store"
@@ -128,6 +131,6 @@ def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path
 
     output = following.stdout + following.stderr
     assert following.returncode == 0, output
-    for what in ("n1", "reprise-run-", "nft-table", "kernel-file"):
+    for what in ("n1", "reprise-run-", "n1-network", "kernel-file"):
         assert what in output, output
     wait_until_empty(left)

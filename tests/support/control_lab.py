@@ -16,6 +16,7 @@ from typing import TypeVar
 from zlib import crc32
 
 import pytest
+from docker_lab import tables_of
 
 USER = 3_000_000 + os.getpid()
 """Each worker is another user, with a volume and containers of its own."""
@@ -101,7 +102,7 @@ def traces_of(run: str) -> set[str]:
         "control container": control_container(),
         "containers": output_of("docker", "ps", "-aq", label),
         "network": output_of("docker", "network", "ls", "-q", label),
-        "rules": f"reprise_{crc32(run.encode()):08x}" in output_of("nft", "list", "tables"),
+        "rules": f"reprise_{crc32(run.encode()):08x}" in tables_of(run),
         "mounts": VOLUME in Path("/proc/self/mountinfo").read_text(),
     }
     return {kind for kind, exists in found.items() if exists}

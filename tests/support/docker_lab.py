@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -11,8 +12,10 @@ import pytest
 
 from cluster.reference.node.config import NodeConfig
 from cluster.worlds.errors import WorldMissing
-from cluster.worlds.hosts.docker.cleanup import HARNESS
+from cluster.worlds.hosts.docker.cleanup import HARNESS, RUN
 from cluster.worlds.hosts.docker.daemon import connect, require_host
+from cluster.worlds.hosts.docker.holders import interface_of
+from cluster.worlds.linux.programs import LocalRunner
 from cluster.worlds.reference.docker.image import node_image
 from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
 
@@ -49,3 +52,12 @@ def world(
         config=config,
         options=DockerOptions(image=image(), **options),
     )
+
+
+def tables_of(run: str) -> str:
+    """The tables of nft in the network namespaces of a run's nodes."""
+    with closing(connect()) as client:
+        labelled = {"label": f"{RUN}={run}", "name": "-network$"}
+        holders = client.containers.list(filters=labelled, ignore_removed=True)
+    namespaces = [interface_of(holder, "").namespace for holder in holders]
+    return "".join(LocalRunner(path)(["nft", "list", "tables"]) for path in namespaces)

@@ -34,6 +34,7 @@ class NamespaceLab:
     def __init__(self, nodes: Sequence[str] = ("n1", "n2", "n3")) -> None:
         self._prefix = f"reprise-{os.getpid()}-{time.monotonic_ns() % 1_000_000}"
         self.hub = self._path("hub")
+        self.client = self._path(CLIENT)
         members = [*nodes, CLIENT]
         self.addresses = {name: f"10.77.0.{10 + number}" for number, name in enumerate(members)}
         self.places = {

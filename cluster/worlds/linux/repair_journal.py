@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -18,7 +19,7 @@ import msgspec
 
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.cleanup import runtime_directory, start_ticks
-from cluster.worlds.linux.programs import LocalRunner
+from cluster.worlds.linux.programs import LocalRunner, missing_programs, works_apart
 
 ROOT_QDISC = "7e57:"
 """The handle of every root queue that we add to a device; queues with other handles are
@@ -30,7 +31,7 @@ _OF_A_NETWORK = ("iptables-chain", "nft-table", "queue")
 class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One change of the host.
 
-    `kind` is a key of `_UNDO`; `name` is what was changed (a table such as ``bridge reprise_1a2b``,
+    `kind` is a key of `_UNDO`; `name` is what was changed (a table such as ``ip reprise_1a2b``,
     a chain, device or file), `namespace` its network namespace, `before` the earlier content of a
     file.
     """
@@ -52,13 +53,14 @@ class _Run(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class ChangeLog:
     """The open changes of one run, newest last.
 
-    Each world has its own; `close` undoes what is left.
+    Each world has its own; `close` undoes what is left. Threads may work on different changes.
     """
 
     def __init__(self, directory: Path, run: str) -> None:
         """`run` is the name of the file in `directory`; it must be unique."""
         self._path = directory / f"{run}.json"
         self._changes: list[Change] = []
+        self._writing = threading.Lock()
 
     def open(self, change: Change) -> None:
         """Record `change`; call this before making it. A second call does nothing."""
@@ -92,10 +94,11 @@ class ChangeLog:
         self._path.unlink(missing_ok=True)
 
     def _write(self) -> None:
-        run = _Run(os.getpid(), start_ticks(os.getpid()), self._changes, _own_network())
-        temporary = self._path.with_suffix(".tmp")
-        temporary.write_bytes(msgspec.json.format(msgspec.json.encode(run)))
-        temporary.rename(self._path)
+        with self._writing:
+            run = _Run(os.getpid(), start_ticks(os.getpid()), self._changes, _own_network())
+            temporary = self._path.with_suffix(".tmp")
+            temporary.write_bytes(msgspec.json.format(msgspec.json.encode(run)))
+            temporary.rename(self._path)
 
 
 def changes_directory() -> Path:
@@ -111,12 +114,12 @@ def repair(directory: Path) -> list[str]:
     Raises WorldFailed if a file cannot be read or a change cannot be undone: it could distort later
     runs.
     """
-    with repairing(directory):
+    with _repairing(directory):
         return [line for path in sorted(directory.glob("*.json")) for line in _repair_run(path)]
 
 
 @contextmanager
-def repairing(directory: Path) -> Iterator[None]:
+def _repairing(directory: Path) -> Iterator[None]:
     """Lock the journals in `directory`: runs that start together must not undo a change twice."""
     descriptor = os.open(directory, os.O_RDONLY)
     try:
@@ -141,14 +144,27 @@ def _repair_run(path: Path) -> list[str]:
     changed_network = any(one.kind in _OF_A_NETWORK and not one.namespace for one in run.changes)
     if changed_network and run.network not in (0, _own_network()):
         return []  # a device of the same name here is another device
-    undone = []
-    for change in reversed(run.changes):
+    undone = [
+        f"{change.kind} {change.name}: left by process {run.pid}, {_repair_change(change)}"
+        for change in reversed(run.changes)
         # Such a namespace goes with its container, and a live run may have the process id by now.
-        if not change.namespace.startswith("/proc/"):
-            undo(change)
-            undone.append(f"{change.kind} {change.name}: left by process {run.pid}, undone")
+        if not change.namespace.startswith("/proc/")
+    ]
     path.unlink(missing_ok=True)
     return undone
+
+
+def _repair_change(change: Change) -> str:
+    """Undo a change of a dead run, and return the outcome in words. Raises WorldFailed."""
+    try:
+        undo(change)
+    except WorldFailed:
+        if change.kind != "nft-table" or not change.name.startswith("bridge "):
+            raise
+        # Earlier releases put it among the machine's tables. Our nft may crash on those even after
+        # the table has gone, so the journal would block every later run.
+        return f"not undone; on Docker's machine, try: sudo nft delete table {change.name}"
+    return "undone"
 
 
 def _own_network() -> int:
@@ -163,7 +179,14 @@ def undo(change: Change) -> None:
 
 
 def _remove_table(change: Change, here: LocalRunner) -> None:
-    here(["nft", "-f", "-"], f"table {change.name}\ndelete table {change.name}\n")
+    """Remove a table of nft. A kernel that cannot make tables of its family has none to remove."""
+    words, script = ["nft", "-f", "-"], f"table {change.name}\ndelete table {change.name}\n"
+    try:
+        here(words, script)
+    except WorldFailed:
+        can_try = not missing_programs(["nft"]) and works_apart(["true"], "")
+        if not can_try or works_apart(words, script):
+            raise
 
 
 def _remove_chain(change: Change, here: LocalRunner) -> None:

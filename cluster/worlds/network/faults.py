@@ -1,7 +1,7 @@
 """`HostNetwork`: all network faults between nodes that are joined by a bridge of this host.
 
 It keeps the current cuts and bad links and applies each with the right tool: cuts and plain loss
-with an nft table at the bridge (`links_table`), delay, jitter and duplication with netem or
+with an nft table at each node (`node_tables`), delay, jitter and duplication with netem or
 `packet_queue`, bandwidth with queues at the sender's device (`links_rates`). Changes are recorded
 before they are made, and undone by `heal` and `close`. Methods block for 10 to 100 ms: call them
 from a thread.
@@ -26,7 +26,7 @@ from cluster.worlds.network.links_rates import (
     shape,
     uses_netem,
 )
-from cluster.worlds.network.links_table import LinksTable
+from cluster.worlds.network.node_tables import NodeTables
 from cluster.worlds.network.packet_queue import PacketQueue, iptables_sees_bridges
 from cluster.worlds.network.packet_queue_daemon import Counts
 from cluster.worlds.network.replies import count_replies, has_replied
@@ -42,22 +42,19 @@ Link = tuple[str, str]
 class NodeInterface(msgspec.Struct, frozen=True, kw_only=True):
     """The network interface of a node.
 
-    While a node is down its namespace is ``""`` or does not exist; then there is no device to
-    shape.
+    A node whose namespace is ``""`` or does not exist has no device, and gets no rules.
     """
 
     address: str
     namespace: str
     device: str = "eth0"
-    mac_address: str = ""
-    """Needed where the run shares the network namespace of its bridge with others."""
 
 
 class HostNetwork:
     """The network of one run.
 
-    `namespace` is the network namespace of the nodes' bridge (``""``: our own). Where others have
-    bridges there too, `bridge` is its name.
+    `namespace` is the network namespace of the bridge and the clients, if the run has made it.
+    ``""`` stands for that of the machine, which gets no rules.
     """
 
     def __init__(
@@ -68,17 +65,15 @@ class HostNetwork:
         namespace: str,
         changes: ChangeLog,
         seed: int,
-        bridge: str = "",
     ) -> None:
         """`label` (at most 20 letters and digits) makes the names of the run's rules unique."""
         self._nodes = dict(nodes)
         self._changes = changes
         self._namespace = namespace
-        self._table = LinksTable(f"reprise_{label}", LocalRunner(namespace))
-        self._table_change = self._table.change(namespace)
+        self._tables = NodeTables(f"reprise_{label}", changes)
         self._queue = (
-            PacketQueue(label, namespace, changes, seed=seed, bridge=bridge)
-            if iptables_sees_bridges(namespace)
+            PacketQueue(label, namespace, changes, seed=seed)
+            if namespace and iptables_sees_bridges(namespace)
             else SenderQueues(label, self._namespaces, changes, seed=seed)
         )
         self._netem = has_netem(LocalRunner())
@@ -95,17 +90,17 @@ class HostNetwork:
     def cut(self, links: Sequence[Link]) -> None:
         """Drop all packets from first to second node of each link; replaces earlier cuts."""
         self._cut = tuple(links)
-        self._apply_table()
+        self._apply_tables()
 
     def cut_clients(self, nodes: Sequence[str]) -> None:
         """Drop all packets between `nodes` and clients; replaces earlier such cuts."""
         self._shut = tuple(nodes)
-        self._apply_table()
+        self._apply_tables()
 
     def degrade(self, links: Sequence[Link], fault: LinkFault) -> None:
         """Apply `fault` to these links; other bad links stay as they are."""
         self._faults |= dict.fromkeys(links, overtakable(fault))
-        self._apply_table()
+        self._apply_tables()
         self._apply_queue()
         self._apply_rates()
 
@@ -115,13 +110,9 @@ class HostNetwork:
         return Silence(self._nodes[node].namespace, peers)
 
     def move(self, node: str, place: NodeInterface) -> None:
-        """Set the interface of a restarted node and apply its faults there.
-
-        A restarted container has a new network namespace.
-        """
-        before, self._nodes[node] = self._nodes[node], place
-        if place.mac_address != before.mac_address:
-            self._apply_table()
+        """Give a node another interface, and apply its faults there."""
+        self._nodes[node] = place
+        self._apply_tables()
         self._shaped.pop(node, None)
         if self._faults:
             self._apply_queue()
@@ -130,13 +121,13 @@ class HostNetwork:
     def heal(self) -> None:
         """Undo all faults; counts are kept."""
         self._cut, self._shut, self._faults = (), (), {}
-        self._apply_table()
+        self._apply_tables()
         self._apply_queue()
         self._apply_rates()
 
     def drops(self) -> Drops:
         """Return the packets dropped by cuts and plain loss."""
-        return self._table.drops()
+        return self._tables.drops()
 
     def peers(self) -> dict[str, list[str]]:
         """Return for each node the others that it has tried to reach, as far as that is known.
@@ -198,22 +189,23 @@ class HostNetwork:
             for node in [*self._shaped]:
                 each.callback(self._changes.undo, self._shaped.pop(node))
             each.callback(self._queue.close)
-            each.callback(self._changes.undo, self._table_change)
-            each.callback(self._table.forget)
+            each.callback(self._tables.apply, {})
 
-    def _apply_table(self) -> None:
-        self._changes.open(self._table_change)
-        self._table.apply(
-            Matrix(
-                addresses={name: place.address for name, place in self._nodes.items()},
-                cut=self._cut,
-                shut=self._shut,
-                loss={link: fault.loss for link, fault in self._faults.items() if only_loss(fault)},
-                mac_addresses=tuple(
-                    place.mac_address for place in self._nodes.values() if place.mac_address
-                ),
-            )
+    def _apply_tables(self) -> None:
+        matrix = Matrix(
+            addresses={name: place.address for name, place in self._nodes.items()},
+            cut=self._cut,
+            shut=self._shut,
+            loss={link: fault.loss for link, fault in self._faults.items() if only_loss(fault)},
         )
+        parts = {
+            place.namespace: matrix.at_node(node)
+            for node, place in self._nodes.items()
+            if LocalRunner(place.namespace).is_elsewhere()
+        }
+        if self._namespace:
+            parts[self._namespace] = matrix.at_clients()
+        self._tables.apply(parts)
 
     def _apply_queue(self) -> None:
         self._queue.apply(

@@ -1,7 +1,7 @@
 """The nft ruleset that cuts links or makes them lossy, and the counters read back from it.
 
 Pure functions from data to text and back; `links_table` calls nft. One table holds all rules and is
-replaced in one transaction, so that no partition is ever half in force. The elements of its sets
+replaced in one transaction, so that no packet slips through meanwhile. The elements of its sets
 have counters: the packets dropped on each link show that a fault had an effect.
 
 * ``cut``: pairs of addresses, from first to second;
@@ -25,16 +25,18 @@ import msgspec
 
 Link = tuple[str, str]
 Family = Literal["bridge", "ip"]
-"""``bridge``: filter at the bridge between the nodes.
-
-``ip``: filter on a node's own host, if the network is not ours.
-"""
+"""``ip``: filter at a node, as all worlds do. ``bridge``: filter at a bridge between nodes."""
 
 _LOSS_STEPS = 10_000
 _HOOKS: dict[Family, tuple[str, ...]] = {
     "bridge": ("forward", "input", "output"),
     "ip": ("input", "output"),
 }
+_ON_ARRIVAL = {
+    "prerouting": 'iifname != "lo" jump judge',
+    "postrouting": 'oifname != "lo" ip protocol != udp ip daddr != @nodes jump judge',
+}
+"""Hook -> its rule. The first comes before ``input``, where crashes at messages watch packets."""
 
 
 class Matrix(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,12 +46,26 @@ class Matrix(msgspec.Struct, frozen=True, kw_only=True):
     cut: tuple[Link, ...] = ()
     shut: tuple[str, ...] = ()
     loss: dict[Link, float] = {}
-    mac_addresses: tuple[str, ...] = ()
-    """If given, only frames from or to these are dropped.
+    on_arrival: bool = False
+    """Whether to drop packets where they arrive, so that senders see no error (family ``ip``).
 
-    A table sees all bridges of its host, and another network may have the same IPv4 addresses. Not
-    every kernel can match the name of a bridge.
+    What a shut node sends to clients is dropped as it leaves, since they may have no table. UDP is
+    spared there, because sending would fail with EPERM.
     """
+
+    def at_node(self, node: str) -> Matrix:
+        """Return the part that a table in the network namespace of `node` drops."""
+        return Matrix(
+            addresses=self.addresses,
+            cut=tuple(link for link in self.cut if link[1] == node),
+            shut=(node,) if node in self.shut else (),
+            loss={link: share for link, share in self.loss.items() if link[1] == node},
+            on_arrival=True,
+        )
+
+    def at_clients(self) -> Matrix:
+        """Return the part that a table in the network namespace of the clients drops."""
+        return Matrix(addresses=self.addresses, shut=self.shut, on_arrival=True)
 
     def is_empty(self) -> bool:
         """Return whether nothing is dropped, and so nothing counted."""
@@ -98,16 +114,12 @@ def render(matrix: Matrix, table: str, family: Family) -> str:
         "ip daddr != @nodes ip saddr @shut drop",
         "ip saddr != @nodes ip daddr @shut drop",
     ]
-    if own := ", ".join(matrix.mac_addresses):
-        rules.insert(0, f"ether saddr != {{ {own} }} ether daddr != {{ {own} }} return")
+    jumps = _ON_ARRIVAL if matrix.on_arrival else dict.fromkeys(_HOOKS[family], "jump judge")
     chains = [
         _chain("judge", rules),
         *[
-            _chain(
-                f"at_{hook}",
-                [f"type filter hook {hook} priority -10; policy accept;", "jump judge"],
-            )
-            for hook in _HOOKS[family]
+            _chain(f"at_{hook}", [f"type filter hook {hook} priority -10; policy accept;", jump])
+            for hook, jump in jumps.items()
         ],
     ]
     body = "\n".join([*sets, *chains])

@@ -43,7 +43,11 @@ class LinksTable:
         listing = self._run(["nft", "-j", "list", "table", self._family, self._name])
         return self._earlier + read_drops(listing, self._matrix)
 
-    def forget(self) -> None:
-        """Read the counters for the last time; call this before the table is removed."""
-        self._earlier = self.drops()
+    def forget(self, *, exists: bool = True) -> None:
+        """Read the counters for the last time; call this before the table is removed.
+
+        If it has gone with its namespace, so have its last counts.
+        """
+        if exists:
+            self._earlier = self.drops()
         self._matrix = None

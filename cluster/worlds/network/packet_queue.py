@@ -2,7 +2,7 @@
 
 A chain in iptables' mangle table has one rule for each bad link; it is replaced in one transaction,
 and other packets never leave the kernel. It is called from ``FORWARD`` if the nodes are joined by a
-bridge of this host, or from ``OUTPUT`` if a node runs on this host itself. A bridge passes frames
+bridge of the run's own, or from ``OUTPUT`` if a node runs on this host. A bridge passes frames
 to iptables only if br_netfilter is on; without it `sender_queues` has a queue at each node. With
 netem `links_rates` does all this.
 """
@@ -54,13 +54,8 @@ class PacketQueue:
         *,
         seed: int,
         hook: Hook = "FORWARD",
-        bridge: str = "",
     ) -> None:
-        """`label` (at most 20 letters and digits) names the chain; `seed` decides all fates.
-
-        With `bridge`, packets of other bridges are left alone.
-        """
-        self._only = ["-i", bridge] if bridge else []
+        """`label` (at most 20 letters and digits) names the chain; `seed` decides all fates."""
         self._hook = hook
         self._chain = f"REPRISE-{label}"
         self._here = LocalRunner(namespace)
@@ -133,9 +128,7 @@ class PacketQueue:
         self._send_order(self._order)
         self._changes.open(self._change)
         self._here(["iptables-restore", "--noflush"], render_rules(self._chain, self._number, {}))
-        self._here(
-            ["iptables", "-w", "-t", "mangle", "-I", self._hook, *self._only, "-j", self._chain]
-        )
+        self._here(["iptables", "-w", "-t", "mangle", "-I", self._hook, "-j", self._chain])
 
     def _send_order(self, order: Order) -> Counts:
         daemon = self._daemon

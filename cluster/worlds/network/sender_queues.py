@@ -1,6 +1,8 @@
-"""A packet queue in the network namespace of each sender, for kernels without br_netfilter.
+"""A packet queue in the network namespace of each sender.
 
-Loading that module would need root, and would change what the firewall does on all other bridges.
+That is for a bridge of Docker, whose rules would be in the machine's own tables, and for kernels
+without br_netfilter. Loading that module would need root, and would change what the firewall does
+on all other bridges.
 """
 
 from __future__ import annotations
@@ -13,6 +15,7 @@ from msgspec.structs import astuple
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.programs import LocalRunner
 from cluster.worlds.linux.repair_journal import ChangeLog
+from cluster.worlds.network.node_tables import in_parallel
 from cluster.worlds.network.packet_queue import AddressLink, PacketQueue
 from cluster.worlds.network.packet_queue_daemon import Counts
 from cluster.worlds.world import LinkFault
@@ -29,7 +32,7 @@ class SenderQueues:
         *,
         seed: int,
     ) -> None:
-        """`namespaces` returns the namespace of each address; a restart may change it."""
+        """`namespaces` returns the namespace of each address, which may change."""
         self._label, self._namespaces, self._changes, self._seed = label, namespaces, changes, seed
         self._queues: dict[str, PacketQueue] = {}
         """By namespace."""
@@ -44,13 +47,17 @@ class SenderQueues:
         }
         for namespace in self._queues.keys() - senders.keys():
             self._close(namespace)
-        for namespace, address in senders.items():
+
+        def apply_in(namespace: str) -> None:
+            address = senders[namespace]
             sent = {link: fault for link, fault in faults.items() if link[0] == address}
             try:
                 self._queue_in(namespace).apply(sent)
             except WorldFailed:
                 if LocalRunner(namespace).exists():  # or its container has just ended
                     raise
+
+        in_parallel(apply_in, senders)
 
     def counts(self) -> Counts:
         return _total(self._of_closed, *(queue.counts() for queue in self._queues.values()))

@@ -13,7 +13,6 @@ from contextlib import closing
 from cluster.worlds.disks.mounted.power_disk import remove_stale, unmount_stale
 from cluster.worlds.hosts.docker.cleanup import remove_leftovers
 from cluster.worlds.hosts.docker.daemon import connect
-from cluster.worlds.hosts.docker.stale_rules import remove_stale_rules
 from cluster.worlds.linux.cleanup import end_leftovers, lists_directory, runtime_directory
 from cluster.worlds.linux.repair_journal import repair
 
@@ -35,7 +34,6 @@ def clean_up_killed_runs(*, containers: bool) -> list[str]:
             removed += [
                 f"{name}: left by a killed run, removed" for name in remove_leftovers(client)
             ]
-        removed += remove_stale_rules()
     removed += [f"mount {place}: left by a killed run, unmounted" for place in unmount_stale()]
     removed += [f"folder {place}: left by a killed run, removed" for place in remove_stale()]
     return removed

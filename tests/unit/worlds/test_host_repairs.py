@@ -123,3 +123,55 @@ def test_rules_of_another_network_namespace_stay_recorded(tmp_path: Path) -> Non
 
     assert repair(tmp_path) == []
     assert journal.exists()
+
+
+def refuse_tables(folder: Path, monkeypatch: pytest.MonkeyPatch, *, everywhere: bool) -> None:
+    """Let nft fail in our network namespace, or in new ones too."""
+    scripts = {
+        "nft": "exit 1" if everywhere else 'test "$APART"',
+        "unshare": 'while [ "${1#--}" != "$1" ]; do shift; done; APART=1 exec "$@"',
+    }
+    for program, script in scripts.items():
+        (folder / program).write_text(f"#!/bin/sh\n{script}\n")
+        (folder / program).chmod(0o755)
+    monkeypatch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
+    monkeypatch.setattr("cluster.worlds.linux.programs.elevation", tuple)
+
+
+@pytest.mark.parametrize("family", ["bridge", "ip"])
+def test_a_table_that_the_kernel_cannot_have_leaves_no_journal(tmp_path, monkeypatch, family):
+    """It was recorded but never made, by this run or by a dead one."""
+    refuse_tables(tmp_path, monkeypatch, everywhere=True)
+    change = Change("nft-table", f"{family} reprise_x")
+    ChangeLog(tmp_path, "dead").open(change)
+    orphan(tmp_path)
+    log = ChangeLog(tmp_path, "run")
+    log.open(change)
+    log.close()
+
+    assert repair(tmp_path)[0].endswith(", undone")
+    assert not [*tmp_path.glob("*.json")]
+
+
+def test_a_table_of_an_earlier_release_blocks_no_run_if_nft_crashes(tmp_path, monkeypatch):
+    """The user is told once how to remove it, and the other changes are undone."""
+    refuse_tables(tmp_path, monkeypatch, everywhere=False)
+    log = ChangeLog(tmp_path, "dead")
+    log.open(file_change(tmp_path / "limit"))
+    log.open(Change("nft-table", "bridge reprise_x"))
+    orphan(tmp_path)
+
+    assert repair(tmp_path)[0].endswith("sudo nft delete table bridge reprise_x")
+    assert (tmp_path / "limit").read_text() == "old"
+    assert repair(tmp_path) == []
+
+
+def test_a_table_that_may_still_drop_packets_stays_recorded(tmp_path, monkeypatch):
+    """The kernel has its family, so the failure has another reason."""
+    refuse_tables(tmp_path, monkeypatch, everywhere=False)
+    ChangeLog(tmp_path, "dead").open(Change("nft-table", "ip reprise_x"))
+    orphan(tmp_path)
+
+    with pytest.raises(WorldFailed, match="nft"):
+        repair(tmp_path)
+    assert (tmp_path / "dead.json").exists()

@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-import hashlib
 import ipaddress
 import socket
 import struct
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.docker.cleanup import HARNESS, labels
-from cluster.worlds.network.faults import NodeInterface
 
 if TYPE_CHECKING:
     from docker import DockerClient
-    from docker.models.containers import Container
     from docker.models.networks import Network
 
 
@@ -111,41 +108,6 @@ def _routed(without: str | tuple[()] = ()) -> list[Subnet]:
     """Return the routes of this machine, `without` those of devices whose names begin so."""
     lines = Path("/proc/net/route").read_text().splitlines()
     return routed_networks("\n".join(one for one in lines if not one.startswith(without)))
-
-
-def bridge_of(network: Network) -> str:
-    """Return the name of the network's bridge, or ``""`` if it is not the usual one."""
-    name = f"br-{str(network.id)[:12]}"
-    return name if name in dict(socket.if_nameindex()).values() else ""
-
-
-def mac_address(network: str, address: str) -> str:
-    """Return a MAC address that no other run has; Docker's own may follow from `address`."""
-    locally_administered = b"\x02"
-    unique = hashlib.sha256(f"{network} {address}".encode()).digest()[:5]
-    return (locally_administered + unique).hex(":")
-
-
-def joining(
-    client: DockerClient, network: str, address: str, aliases: Sequence[str] = ()
-) -> dict[str, Any]:
-    """Return the options with which a new container joins `network` at `address`."""
-    mac = mac_address(network, address)
-    endpoint = client.api.create_endpoint_config(
-        ipv4_address=address, mac_address=mac, aliases=[*aliases]
-    )
-    # Before version 25, Docker reads the MAC address of the container, not that of the endpoint.
-    return {"network": network, "networking_config": {network: endpoint}, "mac_address": mac}
-
-
-def interface_of(container: Container, address: str) -> NodeInterface:
-    """Return the interface of a container that was started and reloaded."""
-    network, endpoint = next(iter(container.attrs["NetworkSettings"]["Networks"].items()))
-    return NodeInterface(
-        address=address,
-        namespace=f"/proc/{container.attrs['State']['Pid']}/ns/net",
-        mac_address=endpoint.get("MacAddress") or mac_address(network, address),
-    )
 
 
 def _known(networks: Iterable[Network]) -> list[Subnet]:

@@ -1,7 +1,7 @@
 """Containers as the hosts of a system's nodes. Implements `SystemHosts` of
 `cluster.worlds.system.hosts`.
 
-Each node has one container that holds its address and does nothing, and others for its programs
+Each node has one container that holds its address (`holders`), and others for its programs
 (`system_host`, `compose_host`). Programs reach the other nodes and this machine, and nothing else.
 """
 
@@ -25,25 +25,17 @@ from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.worlds.disks.mounted.power_disk import NameRule, require_fuse
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.docker.base import base_image
-from cluster.worlds.hosts.docker.cleanup import labels, remove_leftovers, remove_run
+from cluster.worlds.hosts.docker.cleanup import remove_leftovers, remove_run
 from cluster.worlds.hosts.docker.command_output import output_of
 from cluster.worlds.hosts.docker.compose_host import ComposeHost
 from cluster.worlds.hosts.docker.daemon import (
     connect,
     require_daemon_here,
     require_host,
-    require_visible,
 )
 from cluster.worlds.hosts.docker.engine_paths import EnginePaths
-from cluster.worlds.hosts.docker.network import (
-    SubnetBusy,
-    bridge_of,
-    interface_of,
-    joining,
-    make_fixed_network,
-    make_network,
-)
-from cluster.worlds.hosts.docker.stale_rules import remove_stale_rules
+from cluster.worlds.hosts.docker.holders import interface_of, start_holder
+from cluster.worlds.hosts.docker.network import SubnetBusy, make_fixed_network, make_network
 from cluster.worlds.hosts.docker.system_host import ContainerHost, Place
 from cluster.worlds.hosts.docker.waits import waiting_for_docker
 from cluster.worlds.images.cache import images_for
@@ -173,7 +165,6 @@ class ContainerHosts:
         require_daemon_here(client)
         repair(changes_directory())
         remove_leftovers(client)
-        remove_stale_rules()
         chosen: dict[str, str] = {}
         if gateway := deployment.gateway_of(self._containers):
             network = make_fixed_network(client, self._run, gateway)
@@ -187,16 +178,15 @@ class ContainerHosts:
         base = base_image(client, os.environ.get("REPRISE_BASE_IMAGE", ""), lambda _line: None)
 
         def hold(node: str) -> Container:
-            with waiting_for_docker(f"give {node} its address"):
-                return _hold_address(
-                    client,
-                    node,
-                    base,
-                    run=self._run,
-                    network=str(network.name),
-                    address=addresses[node],
-                    **self._names(node, addresses),
-                )
+            return start_holder(
+                client,
+                node,
+                base,
+                run=self._run,
+                network=str(network.name),
+                address=addresses[node],
+                **self._names(node, addresses),
+            )
 
         with ThreadPoolExecutor(max_workers=len(self._nodes)) as pool:
             holders = dict(zip(owners, pool.map(hold, owners), strict=True))
@@ -208,7 +198,6 @@ class ContainerHosts:
             namespace="",
             changes=changes,
             seed=self._seed,
-            bridge=bridge_of(network),
         )
         self._undo.callback(self._network.close)
         short = short_path(self._directory / "nodes", changes)
@@ -275,32 +264,3 @@ class ContainerHosts:
         given = Mount(str(self._files), paths.of(self._files), type="bind", read_only=True)
         given["BindOptions"] = {"NonRecursive": True}
         return [given]
-
-
-def _hold_address(
-    client: DockerClient,
-    node: str,
-    image: str,
-    *,
-    run: str,
-    network: str,
-    address: str,
-    aliases: Sequence[str] = (),
-    **names: Any,
-) -> Container:
-    """Start the container that holds the address of a node."""
-    container = client.containers.create(
-        image,
-        entrypoint=["sleep", "infinity"],
-        name=f"reprise-{run}-{node}",
-        labels=labels(run),
-        user="65534:65534",
-        cap_drop=["ALL"],
-        dns=["127.0.0.1"],
-        **joining(client, network, address, aliases),
-        **names,
-    )
-    container.start()
-    container.reload()
-    require_visible(container)  # its network gets our rules, and programs are signalled like it
-    return container

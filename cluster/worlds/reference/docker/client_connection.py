@@ -1,8 +1,8 @@
 """A client's connection to a node in a container. It refuses calls while the node is down.
 
-If a process on a host is down, the kernel refuses connections to it. If a container is down its
-network is gone too, so a call would wait until its timeout. The world knows that the node is down
-and refuses the call; since nothing is sent, the call certainly has no effect.
+The kernel refuses connections to such a node, but not while its clients are cut off; a call would
+then wait until its timeout. The world knows that the node is down and refuses the call; since
+nothing is sent, the call certainly has no effect.
 """
 
 from __future__ import annotations

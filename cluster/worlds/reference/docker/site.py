@@ -3,16 +3,16 @@
 Implements `Site` and `Host` of `cluster.worlds.reference.processes.host`. Each node has one
 container, which runs without capabilities and not as root, and can write only the node's folder of
 the run, where the world reads log and trace. The container is created once and started again for
-each restart of the node; the configuration is in ``config.json``.
+each restart of the node; the configuration is in ``config.json``. Its network is that of a holder
+(`cluster.worlds.hosts.docker.holders`).
 """
 
 from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
@@ -29,14 +29,8 @@ from cluster.worlds.hosts.docker.daemon import (
     require_visible,
 )
 from cluster.worlds.hosts.docker.engine_paths import EnginePaths
-from cluster.worlds.hosts.docker.network import (
-    bridge_of,
-    interface_of,
-    joining,
-    mac_address,
-    make_network,
-)
-from cluster.worlds.hosts.docker.stale_rules import remove_stale_rules
+from cluster.worlds.hosts.docker.holders import interface_of, start_holder
+from cluster.worlds.hosts.docker.network import make_network
 from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
 from cluster.worlds.network.faults import HostNetwork, NodeInterface
 from cluster.worlds.real_time.event_loop import NODES_END_S
@@ -71,6 +65,7 @@ class DockerSite:
         self._surroundings = surroundings
         self._client: DockerClient | None = None
         self._run = ""
+        self._addresses: dict[str, str] = {}
         self._paths = EnginePaths()
         self.changes: ChangeLog | None = None
         """The journal of changes of this host; set by `open`."""
@@ -86,8 +81,16 @@ class DockerSite:
         self._run = cluster
         require_daemon_here(self._client)
         self.label = f"{crc32(cluster.encode()):08x}"
-        await self._surroundings.open(folders)
-        return await asyncio.to_thread(self._create_hosts, folders)
+        holders, mounted = await asyncio.gather(
+            asyncio.to_thread(self._start_holders, [*folders]),
+            self._surroundings.open(folders),
+            return_exceptions=True,  # both must have ended before anything is removed
+        )
+        if isinstance(mounted, BaseException):
+            raise mounted
+        if isinstance(holders, BaseException):
+            raise holders
+        return await asyncio.to_thread(self._create_hosts, folders, holders)
 
     def close(self) -> None:
         client = self._client
@@ -106,59 +109,59 @@ class DockerSite:
                 self._surroundings.close()
                 self._paths.close()
 
-    def _create_hosts(self, folders: Mapping[str, Path]) -> Mapping[str, Host]:
+    def _start_holders(self, nodes: Sequence[str]) -> dict[str, Container]:
+        """Make the network, and return the holder of each node."""
         client = self._client
         assert client is not None
         repair(changes_directory())
         remove_leftovers(client)
-        remove_stale_rules()
-        network, addresses = make_network(client, self._run, list(folders))
-        hosts: dict[str, Host] = {}
+        network, self._addresses = make_network(client, self._run, nodes)
 
-        def create(name: str) -> Container:
-            return _create_container(
+        def hold(node: str) -> Container:
+            return start_holder(
                 client,
-                name,
-                folders[name],
-                source=self._paths.with_disks(folders[name]),
-                image=self._image,
+                node,
+                self._image,
                 run=self._run,
-                address=addresses[name],
                 network=str(network.name),
-                environment=self._surroundings.environment(_HOME),
+                address=self._addresses[node],
+                hostname=node,
             )
 
-        with ThreadPoolExecutor(max_workers=len(folders)) as pool:
-            containers = dict(zip(folders, pool.map(create, folders), strict=True))
-        for name, folder in folders.items():
-            hosts[name] = DockerHost(
-                folder,
-                (addresses[name], PORT),
-                containers[name],
-                self._surroundings.disk(name, folder),
-                partial(self._move, name),
-            )
+        with ThreadPoolExecutor(max_workers=len(nodes)) as pool:
+            return dict(zip(nodes, pool.map(hold, nodes), strict=True))
+
+    def _create_hosts(
+        self, folders: Mapping[str, Path], holders: Mapping[str, Container]
+    ) -> Mapping[str, Host]:
+        client = self._client
+        assert client is not None
         self.changes = ChangeLog(changes_directory(), self._run)
         self.network = HostNetwork(
-            {
-                name: NodeInterface(
-                    address=address,
-                    namespace="",
-                    mac_address=mac_address(str(network.name), address),
-                )
-                for name, address in addresses.items()
-            },
+            {node: interface_of(holder, self._addresses[node]) for node, holder in holders.items()},
             label=self.label,
             namespace="",
             changes=self.changes,
             seed=self._seed,
-            bridge=bridge_of(network),
         )
-        return hosts
 
-    def _move(self, node: str, place: NodeInterface) -> None:
-        assert self.network is not None
-        self.network.move(node, place)
+        def create(node: str) -> DockerHost:
+            folder = folders[node]
+            container = _create_container(
+                client,
+                node,
+                folder,
+                source=self._paths.with_disks(folder),
+                image=self._image,
+                run=self._run,
+                holder=str(holders[node].id),
+                environment=self._surroundings.environment(_HOME),
+            )
+            disk = self._surroundings.disk(node, folder)
+            return DockerHost(folder, (self._addresses[node], PORT), container, disk)
+
+        with ThreadPoolExecutor(max_workers=len(folders)) as pool:
+            return dict(zip(folders, pool.map(create, folders), strict=True))
 
 
 class DockerHost:
@@ -170,7 +173,7 @@ class DockerHost:
         address: Address,
         container: Container,
         disk: NodeDisk,
-        moved: Callable[[NodeInterface], None],
+        moved: Callable[[NodeInterface], None] | None = None,
     ) -> None:
         """`moved` is called after each start with the node's network interface."""
         self.address = address
@@ -183,9 +186,9 @@ class DockerHost:
 
     async def start(self, config: ProcessConfig, ended: ExitCallback) -> ContainerProcess:
         await asyncio.to_thread(self._start, config)
-        place = interface_of(self.container, self.address[0])
         process = ContainerProcess(self.container, ended)
-        await asyncio.to_thread(self._moved, place)
+        if self._moved is not None:
+            await asyncio.to_thread(self._moved, interface_of(self.container, self.address[0]))
         return process
 
     async def lose_power(self) -> None:
@@ -224,8 +227,7 @@ def _create_container(
     source: str,
     image: str,
     run: str,
-    address: str,
-    network: str,
+    holder: str,
     environment: dict[str, str],
 ) -> Container:
     from docker.types import LogConfig, Mount  # noqa: PLC0415 - an extra
@@ -235,7 +237,6 @@ def _create_container(
         image,
         entrypoint=["sh", "-c", _COMMAND],
         name=f"reprise-{run}-{node}",
-        hostname=node,
         environment=environment,
         labels=labels(run),
         user=f"{USER_ID}:{USER_ID}",
@@ -245,7 +246,7 @@ def _create_container(
         security_opt=["no-new-privileges"],
         read_only=True,
         log_config=LogConfig(type="none"),
-        **joining(client, network, address),
+        network_mode=f"container:{holder}",
     )
 
 
