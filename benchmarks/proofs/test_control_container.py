@@ -108,6 +108,17 @@ def test_the_stack_is_valid_and_invalid_with_its_bug(project: Project, world: st
     assert "no-job-takes-effect-twice" in project.run(command, 1, IDEMPOTENT="no")
 
 
+def test_a_compose_file_gets_the_variables_of_the_user_alone(project: Project) -> None:
+    """The control image sets both of these, and the refusal shows what was filled in."""
+    service = {"image": "missing:${DEBIAN_FRONTEND:-unset}-${LANG:-unset}"}
+    write(project.folder, "compose.yaml", json.dumps({"services": {"db": service}}))
+    output_of("chown", USER, project.folder / "compose.yaml")
+    command = f"{CONTROL} run set --system ./compose.yaml"
+
+    assert "missing:unset-unset" in project.run(f"env -u DEBIAN_FRONTEND {command}", 254)
+    assert "missing:mine-unset" in project.run(command, 254, DEBIAN_FRONTEND="mine")
+
+
 def test_a_system_with_a_dockerfile_needs_its_fsync(project: Project) -> None:
     """So its container has the disk that the control container has mounted."""
     command = f"{CONTROL} run {POWER_LOSSES} --seed 0 --world docker -o dockerfile=Dockerfile"

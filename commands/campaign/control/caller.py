@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from cluster.command_name import CALLED
-from cluster.systems.compose.engine import output_of
+from cluster.systems.compose.engine import inspected, output_of
 from harness.manual import HOME
 
 IN_COMPOSE: Final = "REPRISE_IN_COMPOSE"
@@ -29,6 +29,8 @@ class Caller(NamedTuple):
     project: Path
     project_of_engine: Path
     how_to_share: str
+    variables: dict[str, str]
+    """Those that the user has set."""
 
     def engine_path(self, path: Path | str) -> Path:
         """Return the path, without links, under which the engine has a file of this process."""
@@ -43,7 +45,9 @@ def find_caller() -> Caller:
     if IN_COMPOSE in os.environ:
         return _compose_service()
     project, advice = _project(), "add --share FOLDER after the word control"
-    return Caller(f"{CALLED} control", os.getuid(), os.getgid(), project, project, advice)
+    return Caller(
+        f"{CALLED} control", os.getuid(), os.getgid(), project, project, advice, {**os.environ}
+    )
 
 
 def _project() -> Path:
@@ -68,4 +72,12 @@ def _compose_service() -> Caller:
         HOME,
         Path(sources[str(HOME)]),
         "put your files there",
+        _variables_beyond(own["Image"]),
     )
+
+
+def _variables_beyond(image: str) -> dict[str, str]:
+    """Return the variables of this container, without those that `image` or Docker has set."""
+    of_image = (inspected(image) or {}).get("Config", {}).get("Env") or ()
+    preset = {*of_image, f"HOSTNAME={platform.node()}"}
+    return {name: value for name, value in os.environ.items() if f"{name}={value}" not in preset}

@@ -102,7 +102,7 @@ def run_in_container(
     }
     request = Request(
         arguments=[*arguments],
-        variables=passed_variables(os.environ) | own,
+        variables=passed_variables(caller.variables) | own,
         folders=folders,
         user=caller.user,
         group=caller.group,

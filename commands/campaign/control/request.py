@@ -38,6 +38,8 @@ _OF_THE_MACHINE: Final = re.compile(
     r"|REPRISE_(CALLED_AS|IN_COMPOSE|RUNTIME_DIR)"
 )
 """Variables that name files and settings which the container does not have."""
+_FOR_TOOLS: Final = re.compile(r"HOME|PIP_\w+|(?i:(https?|no)_proxy)")
+"""Further variables of the image that git and pip need."""
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True):
@@ -57,6 +59,19 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
 def passed_variables(variables: Mapping[str, str]) -> dict[str, str]:
     """Return the user's variables that hold in the container too; compose files may read any."""
     return {name: value for name, value in variables.items() if not _OF_THE_MACHINE.fullmatch(name)}
+
+
+def kept_variables(of_container: Mapping[str, str]) -> dict[str, str]:
+    """Return those of the container's own variables that its programs need.
+
+    A compose file would take the others for the user's, such as ``PYTHON_VERSION`` of the official
+    Python image. That goes for ``LANG`` too, so the encoding is set in another way.
+    """
+    return {"LC_CTYPE": "C.UTF-8"} | {
+        name: value
+        for name, value in of_container.items()
+        if name != "LANG" and (_OF_THE_MACHINE.fullmatch(name) or _FOR_TOOLS.fullmatch(name))
+    }
 
 
 def shared_folders(wanted: Iterable[PurePath]) -> list[str]:

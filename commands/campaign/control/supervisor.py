@@ -23,7 +23,7 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.orphans import adopt_orphans, kill_children, reap_orphans, wait_for
 from cluster.worlds.linux.programs import LocalRunner
 from commands.campaign.control.ownership import writing_for
-from commands.campaign.control.request import INVALID, VOLUME_IN_USE, Request
+from commands.campaign.control.request import INVALID, VOLUME_IN_USE, Request, kept_variables
 from commands.campaign.run.cleanup import clean_up_killed_runs
 
 _REPRISE: Final = "import sys, reprise_command; sys.exit(reprise_command.main())"
@@ -38,8 +38,10 @@ def main() -> int:
     if not line.endswith(b"\n"):
         return _INTERRUPTED
     request = Request(**json.loads(line))
+    kept = kept_variables(os.environ)
+    os.environ.clear()
     os.environ.update(
-        request.variables,
+        kept | request.variables,
         REPRISE_RUNTIME_DIR=f"{STATE}/runs",
         XDG_CACHE_HOME=f"{STATE}/cache",
         DOCKER_CONFIG=f"{STATE}/docker",

@@ -21,7 +21,13 @@ from cluster.worlds.hosts.docker.engine_paths import EnginePaths
 from cluster.worlds.platforms import CONTROL_INSTEAD
 from commands.campaign.control.own_files import library_files, program_files
 from commands.campaign.control.ownership import hand_over, writing_for
-from commands.campaign.control.request import Request, passed_variables, run_options, shared_folders
+from commands.campaign.control.request import (
+    Request,
+    kept_variables,
+    passed_variables,
+    run_options,
+    shared_folders,
+)
 from commands.campaign.run.storing import command_of
 from commands.campaign.run.world_errors import remedies_for
 from commands.cli import main
@@ -48,6 +54,14 @@ def test_variables_of_the_machine_stay_outside() -> None:
     machine = dict.fromkeys(["PATH", "TMPDIR", "DOCKER_HOST", "PYTHONPATH", "LC_CTYPE"], "x")
 
     assert passed_variables(own | machine) == own
+
+
+def test_variables_of_the_image_reach_no_compose_file() -> None:
+    """Only those stay by which programs find their files and mirrors."""
+    needed = dict.fromkeys(["PATH", "HOME", "LD_LIBRARY_PATH", "PIP_INDEX_URL", "no_proxy"], "x")
+    others = ["PYTHON_VERSION", "GPG_KEY", "LANG", "DEBIAN_FRONTEND", "HOSTNAME", "NODE_VERSION"]
+
+    assert kept_variables(needed | dict.fromkeys(others, "x")) == needed | {"LC_CTYPE": "C.UTF-8"}
 
 
 def test_no_folder_of_the_user_can_lie_in_a_volume() -> None:

@@ -56,12 +56,17 @@ def test_a_build_has_its_stage_and_its_files() -> None:
 
 def chaos(folder: Path, version: str, *words: str) -> subprocess.CompletedProcess[str]:
     """Run the service with the libraries of its image, and a Docker that keeps what it is given."""
+    image = {"Config": {"Env": ["PYTHON_VERSION=3.11.9", "TAG=old"]}}
     own = {
+        "Image": "sha256:c0ffee",
         "Mounts": [{"Source": "/people/me/clone", "Destination": str(ROOT)}],
         "Config": {"Labels": {"com.docker.compose.version": version}},
     }
     run = f'read -r line; echo "$line" >{folder}/request; echo "$@" >{folder}/options'
-    answers = f"info) echo {{}};; image) echo [{{}}];; container) echo '{json.dumps([own])}';;"
+    answers = (
+        f"info) echo {{}};; image) echo '{json.dumps([image])}';; "
+        f"container) echo '{json.dumps([own])}';;"
+    )
     (folder / "docker").write_text(
         f"#!/bin/sh\ncase $1 in {answers} run) {run}; exit {INVALID};; esac"
     )
@@ -74,7 +79,7 @@ def chaos(folder: Path, version: str, *words: str) -> subprocess.CompletedProces
     return subprocess.run(
         [*python, script.replace("/checkout", str(ROOT)), command, *words],
         cwd=ROOT,
-        env={"PATH": str(folder), IN_COMPOSE: "1"},
+        env={"PATH": str(folder), IN_COMPOSE: "1", "PYTHON_VERSION": "3.11.9", "TAG": "new"},
         capture_output=True,
         text=True,
         check=False,
@@ -93,6 +98,15 @@ def test_chaos_runs_the_main_job_for_the_owner_of_the_checkout(tmp_path, version
     assert (request["folders"], request["user"]) == (["/people/me/clone"], ROOT.stat().st_uid)
     assert request["variables"][command_name.CONTROL_COMMAND] == f"{compose}compose run --rm chaos"
     assert "--workdir=/people/me/clone " in (tmp_path / "options").read_text()
+
+
+@pytest.mark.slow
+def test_the_variables_of_its_image_do_not_count_as_the_users(tmp_path) -> None:
+    """One that the user has changed does."""
+    chaos(tmp_path, "2.40.0", "run")
+
+    variables = json.loads((tmp_path / "request").read_text())["variables"]
+    assert (variables.get("PYTHON_VERSION"), variables["TAG"]) == (None, "new")
 
 
 @pytest.mark.slow
