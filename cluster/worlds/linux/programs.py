@@ -21,6 +21,13 @@ _SYSTEM_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 _OWN_NAMESPACE = "/proc/self/ns/net"
 _TIMEOUT_S = 30.0
 """No program used here takes a second; one that hangs must not block a run for ever."""
+PACKAGES = {
+    **dict.fromkeys(("ip", "ss", "tc"), "iproute2"),
+    **dict.fromkeys(("iptables", "iptables-restore", "iptables-save"), "iptables"),
+    **dict.fromkeys(("nsenter", "unshare"), "util-linux"),
+    "nft": "nftables",
+}
+"""Program -> Debian's package."""
 
 
 def module_path() -> str:
@@ -66,14 +73,14 @@ class LocalRunner:
                 env={**os.environ, "PATH": search_path()},
             )
         except FileNotFoundError:
-            raise WorldFailed(
-                f"{command[0]} is not installed on this host: install it, or run without this fault"
-            ) from None
+            raise WorldFailed(not_installed(command[0])) from None
         except subprocess.TimeoutExpired:
             raise WorldFailed(
                 f"{' '.join(command)}: still running after {_TIMEOUT_S:g} s"
             ) from None
         if done.returncode != 0:
+            if missing_programs(words[:1]):  # nsenter or sudo has looked for it
+                raise WorldFailed(not_installed(words[0]))
             output = (done.stderr or done.stdout).strip().replace("\n", "; ")
             raise WorldFailed(f"{' '.join(command)}: exit code {done.returncode}: {output}")
         return done.stdout
@@ -119,3 +126,9 @@ def works_apart(words: Sequence[str], text: str) -> bool:
 def missing_programs(names: Sequence[str]) -> list[str]:
     """Return those of `names` that are not installed."""
     return [name for name in names if shutil.which(name, path=search_path()) is None]
+
+
+def not_installed(program: str) -> str:
+    """Return the words for a missing program, with the remedy."""
+    remedy = f"apt-get install -y {PACKAGES[program]}" if program in PACKAGES else "install it"
+    return f"{program} is missing ({remedy})"

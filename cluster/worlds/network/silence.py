@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import cache
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner, missing_programs, works_apart
+from cluster.worlds.linux.programs import LocalRunner, missing_programs, not_installed, works_apart
 from cluster.worlds.network.links import render_removal
 
 _TABLE = "reprise_power"
@@ -37,7 +37,6 @@ os.system("ss --kill --tcp --numeric --listening sport = :7000")
 sys.exit(server.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
 """
 """``ss`` also succeeds where the kernel refuses, so only the socket can tell."""
-_PACKAGES = {"nft": "nftables", "ss": "iproute2", "unshare": "util-linux"}
 _NOT_SILENT = "power losses are not silent here, so other nodes see them as kills"
 KEEPALIVE_S, KEEPALIVE_PROBES = 1, 60
 """For the machine of a dependency. A partition of less than a minute breaks no connection."""
@@ -48,9 +47,8 @@ def why_not_silent() -> str:
     """Return a line about what this machine lacks for a `Silence`; ``""`` if nothing. It is tried
     in temporary network namespaces.
     """
-    if missing := missing_programs([*_PACKAGES]):
-        remedy = f"apt-get install -y {_PACKAGES[missing[0]]}"
-        return f"{_NOT_SILENT}: {missing[0]} is missing ({remedy})"
+    if missing := missing_programs(["nft", "ss", "unshare"]):
+        return f"{_NOT_SILENT}: {not_installed(missing[0])}"
     if not works_apart(["nft", "-f", "-"], _RULES.format(table=_TABLE, peers="127.0.0.2")):
         return f"{_NOT_SILENT}: nft cannot filter IPv4 (it needs CONFIG_NF_TABLES_IPV4)"
     if not works_apart([sys.executable, "-I", "-S", "-"], _DESTROY_A_SOCKET):

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
 from cluster.systems.system import Node
-from cluster.worlds.linux.programs import LocalRunner
+from cluster.worlds.linux.programs import LocalRunner, works_apart
 
 _READ_BYTES = 1 << 16
 
@@ -23,6 +23,25 @@ _ORIGINAL_DESTINATION = 80
 """The option SO_ORIGINAL_DST of <linux/netfilter_ipv4.h>."""
 _OWN_MARK = 0x7E57
 """The mark of our own connections, which are not redirected."""
+_REDIRECTION = """
+table ip reprise_lint {{
+  chain leaving {{
+    type nat hook output priority -100;
+    ip daddr {addresses} meta mark != {mark} ip protocol tcp redirect to :{port}
+  }}
+}}
+"""
+
+
+def why_no_redirection() -> str:
+    """Return what this kernel lacks for `ReplyCutter.take_all`; ``""`` if nothing."""
+    rules = _REDIRECTION.format(addresses="127.0.0.2", mark=_OWN_MARK, port=1)
+    if works_apart(["nft", "-f", "-"], rules):
+        return ""
+    return (
+        "lint cannot redirect connections here: "
+        "use a kernel with CONFIG_NFT_NAT and CONFIG_NFT_REDIR"
+    )
 
 
 class ReplyCutter:
@@ -65,9 +84,8 @@ class ReplyCutter:
         self.nodes = list(nodes)
         self._servers.append(await asyncio.start_server(self._serve, "0.0.0.0", 0))  # noqa: S104
         port = self._servers[0].sockets[0].getsockname()[1]
-        mark = ["-m", "mark", "!", "--mark", str(_OWN_MARK)]
-        rule = ["-d", addresses, "-p", "tcp", *mark, "-j", "REDIRECT", "--to-ports", str(port)]
-        await asyncio.to_thread(LocalRunner(), ["iptables", "-t", "nat", "-A", "OUTPUT", *rule])
+        rules = _REDIRECTION.format(addresses=addresses, mark=_OWN_MARK, port=port)
+        await asyncio.to_thread(LocalRunner(), ["nft", "-f", "-"], rules)
 
     def arm(
         self, number: int, *, closes: bool, meanwhile: Callable[[], Awaitable[None]] | None = None

@@ -20,9 +20,10 @@ from cluster.systems.compose.engine import NO_PULL, compose_command
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
 from cluster.worlds.linux.machine_speed import slowdown
-from cluster.worlds.linux.programs import module_path
+from cluster.worlds.linux.programs import missing_programs, module_path, not_installed
 from cluster.worlds.network.silence import why_not_silent
 from cluster.worlds.platforms import require_simulator
+from cluster.worlds.system.reply_cutter import why_no_redirection
 from commands.campaign.doctor.probe_image import COMMAND, probe_image
 from commands.campaign.doctor.probe_process import GRACE_S
 from commands.campaign.doctor.system import ProbeSystem
@@ -46,7 +47,12 @@ def server_in_real_time(folder: Path) -> str:
     """Run a system in the world ``local``."""
     require_isolation()
     _run_server(folder, "system.py", "local")
-    return "; ".join(filter(None, ["--system FILE", why_not_silent()]))
+    limits = [why_not_silent(), why_no_redirection()]
+    if missing_programs(["iptables"]):
+        limits.append(
+            f"no crashes at messages, and delays only with netem: {not_installed('iptables')}"
+        )
+    return "; ".join(filter(None, ["--system FILE", *limits]))
 
 
 def server_in_simulation(folder: Path) -> str:

@@ -20,13 +20,14 @@ import msgspec
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import all_nodes, methods_at, stores_of
 from cluster.systems.system import Node, System
-from cluster.worlds.errors import WorldFailed
+from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
 from cluster.worlds.hosts.namespaces.namespaces import bridge_for
+from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.system.leadership import names_of
-from cluster.worlds.system.reply_cutter import ReplyCutter
+from cluster.worlds.system.reply_cutter import ReplyCutter, why_no_redirection
 from cluster.worlds.system.world import SystemWorld
 from commands.campaign.systems.lint_verdicts import REPLIES_MAX, Lost, MethodLint, problem_of
 from commands.campaign.systems.promise_lint import PromiseLint
@@ -229,6 +230,9 @@ def lint_system(
     Return a verdict for each method, and the methods whose effect cannot be read back. Raises
     ClientFails if there is no client, WorldMissing and WorldFailed.
     """
+    require_isolation()
+    if obstacle := why_no_redirection():
+        raise WorldMissing(obstacle)
     names = all_nodes(system, system.nodes)
     hosts = IsolatedHosts(names, folder, containers=containers_of(system))
     network = str(bridge_for(containers_of(system)).network)

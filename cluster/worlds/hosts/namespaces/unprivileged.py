@@ -16,14 +16,12 @@ from pathlib import Path
 
 from cluster.worlds.disks.mounted.power_disk import require_fuse, require_mount
 from cluster.worlds.errors import HostUnfit, WorldFailed
-from cluster.worlds.linux.programs import missing_programs, module_path
+from cluster.worlds.linux.programs import PACKAGES, missing_programs, module_path
 from cluster.worlds.platforms import linux_obstacle, require_linux, why_no_namespaces
 
 _ENTER = ("unshare", "--user", "--map-root-user", "--net", "--mount")
 _WITH_LOOPBACK = ("sh", "-c", '(PATH=$PATH:/usr/sbin:/sbin; ip link set lo up) && exec "$@"', "sh")
 """The scheduler and the workers of ``--scheduler local`` talk over it."""
-_PROGRAMS = {"ip": "iproute2", "nft": "nftables", "nsenter": "util-linux", "unshare": "util-linux"}
-"""Program -> Debian's package."""
 _MOUNT_A_DISK = "from cluster.worlds.disks.mounted.power_disk import require_mount; require_mount()"
 
 
@@ -46,9 +44,9 @@ def enter_user_namespace(arguments: Sequence[str] = ()) -> None:
 def require_isolation() -> None:
     """Raise WorldMissing, with the command that helps, unless this user can have isolated hosts."""
     require_linux()
-    missing = missing_programs([*_PROGRAMS])
+    missing = missing_programs(["ip", "nft", "nsenter", "unshare"])
     if missing:
-        packages = " ".join(dict.fromkeys(_PROGRAMS[name] for name in missing))
+        packages = " ".join(dict.fromkeys(PACKAGES[name] for name in missing))
         raise HostUnfit(f"{', '.join(missing)}: not installed", f"apt-get install -y {packages}")
     as_root = os.geteuid() == 0
     words = ["unshare", "--net", "--mount", "true"] if as_root else [*_ENTER, "true"]
