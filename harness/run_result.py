@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, Self
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.checkers.acceptance import MASKED, Sighting
 from harness.checkers.checker import Valid
 from harness.checkers.finding import STIMULUS, Finding
@@ -124,7 +125,7 @@ class RunResult(_Judged, upgrades=RESULT_UPGRADES):
     @property
     def sightings(self) -> list[Sighting]:
         """All its causes, accepted or not."""
-        return msgspec.convert(self.get("sightings", []), list[Sighting])
+        return msgspec.convert(self.get("sightings", []), prepared(list[Sighting]))
 
     @property
     def accepted_entries(self) -> list[str]:

@@ -23,6 +23,7 @@ from typing import Any, BinaryIO, Literal
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.trace import Event
 from cluster.worlds.linux.portable_files import make_portable
 from cluster.worlds.linux.sparse_files import dig_holes
@@ -44,7 +45,7 @@ _GIVEN_NAME_MAX = 226
 _DISKS = ("data", "disk", "kept")
 """In a node's folder: its disk, the files behind a mounted disk, and copies that faults made."""
 
-_trace_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
+_trace_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(prepared(Event))
 _lines: msgspec.json.Decoder[list[Any]] = msgspec.json.Decoder(list[Any])
 
 
@@ -134,7 +135,7 @@ class RunFolder:
         except msgspec.MsgspecError as error:
             try:
                 return [
-                    msgspec.convert(upgraded_event(line), Event)
+                    msgspec.convert(upgraded_event(line), prepared(Event))
                     for line in _lines.decode_lines(content)
                 ]
             except msgspec.MsgspecError:
@@ -161,7 +162,7 @@ class RunFolder:
         """
         try:
             found = msgspec.json.decode(self.results.read_bytes(), type=dict[str, Any])
-            about = msgspec.convert(found, _Results)
+            about = msgspec.convert(found, prepared(_Results))
         except FileNotFoundError:
             raise NotARunFolder(
                 f"{self.path}: the run has no results.json: "

@@ -10,6 +10,7 @@ from typing import Annotated, Any, Final, Literal, TypeVar, Union, get_args, get
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.errors import UserMistake, allowed_names
 from harness.history.shown import brief
 
@@ -35,7 +36,7 @@ class WrongValue(UserMistake, ValueError):
 def converted(value: object, kind: type[_Value], key: str = "") -> _Value:
     """Return `value`, which was written under `key`, as a `kind`. Raises WrongValue."""
     try:
-        return msgspec.convert(value, kind)
+        return msgspec.convert(value, prepared(kind))
     except msgspec.ValidationError as error:
         problem = str(error)
     _check_parts(value, [*_forms(kind)], key)

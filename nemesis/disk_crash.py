@@ -15,6 +15,7 @@ from typing import Any, ClassVar, cast
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.node_names import is_majority
 from cluster.worlds.world import DiskCrash, DiskCrashes, DiskOperation, World
 from harness.generator import SECOND_NS, Context, Generatorish
@@ -74,7 +75,9 @@ class DiskCrashNemesis(ListedNemesis):
         if self._stays_down:
             return operation.completed("info", {**value, "nodes": []})
         fields = DiskCrash.__struct_fields__
-        crash = msgspec.convert({k: v for k, v in value.items() if k in fields}, DiskCrash)
+        crash = msgspec.convert(
+            {k: v for k, v in value.items() if k in fields}, prepared(DiskCrash)
+        )
         targets = [node for node in await targets_of(world, value) if world.running(node)]
         disks = cast("DiskCrashes", world)
         for node in targets:

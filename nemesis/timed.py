@@ -20,6 +20,7 @@ from typing import Any, ClassVar, cast
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.world import Moment, MomentName, Moments, MomentStrike, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
@@ -68,7 +69,7 @@ class TimedNemesis(ListedNemesis):
         """
         value = operation.value
         fault = msgspec.convert(
-            {k: v for k, v in value.items() if k in _Timed.__struct_fields__}, _Timed
+            {k: v for k, v in value.items() if k in _Timed.__struct_fields__}, prepared(_Timed)
         )
         targets = waiting = await targets_of(world, value)
         if fault.election:

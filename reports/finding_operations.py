@@ -5,6 +5,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.trace import Event
 from harness.checkers.run.circumstances import compared, elements_of, steps_of_loss
 from harness.history.operation import NEMESIS, Operation
@@ -66,7 +67,7 @@ def _named(name: Any, history: Sequence[Operation]) -> Named | None:
 def _described(name: Mapping[str, Any], history: Sequence[Operation]) -> Named:
     times = (name.get("completed_ns"), name.get("time_ns"), name.get("invoked_ns"), 0)
     time_ns = next(one for one in times if one is not None and one >= 0)
-    ended = msgspec.convert({**name, "time_ns": time_ns}, Operation)
+    ended = msgspec.convert({**name, "time_ns": time_ns}, prepared(Operation))
     place = name.get("invoked_index")
     if isinstance(place, int) and 0 <= place < len(history) and history[place].type == "invoke":
         return Named(history[place], ended)

@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.checkers.checker import verdict_word
 from harness.checkers.finding_order import finding_kinds, summary
 from harness.records.job import JOB_PAGE, Job, JobPart, stored_job
@@ -224,7 +225,7 @@ class _NightResults(msgspec.Struct):
 def _night(store: Store, path: Path) -> IndexRow:
     """Return the row of a nightly run; its verdict is that of its worst entry."""
     try:
-        results = msgspec.json.decode(path.read_bytes(), type=_NightResults)
+        results = msgspec.json.decode(path.read_bytes(), type=prepared(_NightResults))
     except (OSError, msgspec.MsgspecError):
         results = _NightResults()
     counts = results.counts

@@ -6,6 +6,7 @@ results.json and damaged files raise `harness.store.NotARunFolder`.
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.activity import ACTIVITY, Activity
 from harness.records.coverage_files import coverage_file
 from harness.records.explanation import read_explanation
@@ -39,7 +40,9 @@ def _logs(folder: RunFolder) -> list[NodeLog]:
 def _activity(folder: RunFolder) -> Activity | None:
     """Return None if the run has none, or a damaged one: the rest of the page does not need it."""
     try:
-        return msgspec.msgpack.decode((folder.path / ACTIVITY).read_bytes(), type=Activity)
+        return msgspec.msgpack.decode(
+            (folder.path / ACTIVITY).read_bytes(), type=prepared(Activity)
+        )
     except (OSError, msgspec.DecodeError):
         return None
 

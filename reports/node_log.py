@@ -7,6 +7,7 @@ from typing import BinaryIO, Final, NamedTuple, Self
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.systems.log_errors import UNCAUGHT
 from cluster.worlds.log_times import LOG, TIMES, LogTimes
 from cluster.worlds.system.log_search import BLOCK_BYTES, undecorated
@@ -126,7 +127,7 @@ class NodeLog:
 def _read_times(path: Path, size: int) -> LogTimes | None:
     """Return the times of a log of this `size`; None if they are missing, damaged or outdated."""
     try:
-        times = msgspec.json.decode(path.read_bytes(), type=LogTimes)
+        times = msgspec.json.decode(path.read_bytes(), type=prepared(LogTimes))
     except (OSError, msgspec.DecodeError):
         return None
     in_order = all(column == sorted(column) for column in (times.offsets, times.times_ns))

@@ -14,6 +14,8 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from cluster.decoding import prepared
+
 _SHOWN_MAX = 200
 _UNDECODABLE = (
     ArithmeticError,
@@ -83,7 +85,7 @@ def check_result(client: object, method: str, arguments: Sequence[Any], result: 
     if not (_is_shipped(client, method) and _is_shipped(client, writer)):
         return
     try:
-        msgspec.convert(result, kind)
+        msgspec.convert(result, prepared(kind))
     except (msgspec.ValidationError, UnicodeError) as error:
         raise BadReply(result, str(error).replace("`", "")) from None
     if method == "txn" and not _answers(result, arguments[0]):

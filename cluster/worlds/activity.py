@@ -12,6 +12,8 @@ from collections.abc import Iterator
 
 import msgspec
 
+from cluster.decoding import prepared
+
 ACTIVITY = "activity.msgpack"
 DATA_BYTES = 240
 """How much of the beginning of a message or a write is kept."""
@@ -50,7 +52,7 @@ class DiskCall(msgspec.Struct, array_like=True, tag="d", gc=False):
 
 
 Record = Message | DiskCall
-_records: msgspec.msgpack.Decoder[list[Record]] = msgspec.msgpack.Decoder(list[Record])
+_records: msgspec.msgpack.Decoder[list[Record]] = msgspec.msgpack.Decoder(prepared(list[Record]))
 
 
 class _Block(msgspec.Struct, array_like=True):

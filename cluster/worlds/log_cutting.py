@@ -8,6 +8,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.log_times import LOG, TIMES, LogTimes
 
 FIRST_BYTES, LAST_BYTES = 1 << 18, 3 << 18
@@ -45,7 +46,7 @@ def _cut(log: Path) -> None:
         file.truncate()
     times = log.with_name(TIMES)
     if log.name == LOG and times.exists():
-        whole = msgspec.json.decode(times.read_bytes(), type=LogTimes)
+        whole = msgspec.json.decode(times.read_bytes(), type=prepared(LogTimes))
         times.write_bytes(msgspec.json.encode(times_without(whole, start, end, len(mark))))
 
 

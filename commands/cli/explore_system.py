@@ -13,6 +13,7 @@ from typing import Any, get_args
 import msgspec
 
 from cluster.command_name import CALLED
+from cluster.decoding import prepared
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import services_of
 from cluster.systems.system import System
@@ -220,7 +221,9 @@ def _crash(at: str, *, power: bool) -> DiskCrash:
     kinds = get_args(DiskOperation)
     if kind not in kinds or not number.isdecimal() or int(number) == 0:
         raise UserMistake(f"--at {at}: write one of {', '.join(kinds)} and its number: fsync:3")
-    return msgspec.convert({"operation": kind, "number": int(number), "power": power}, DiskCrash)
+    return msgspec.convert(
+        {"operation": kind, "number": int(number), "power": power}, prepared(DiskCrash)
+    )
 
 
 def _counting(bar: Progress) -> Callable[[int, int, int], None]:

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.checkers.traits import DEFAULT_TRAITS, Tick, Traits
 
 _BY_NAME: Final = {
@@ -156,7 +157,7 @@ def stored_traits(name: str, result: Mapping[str, Any]) -> Traits:
         # The stored tick of this checker called each start a rollback.
         result = {"user_defined": result.get("user_defined")}
     with suppress(KeyError, msgspec.ValidationError):
-        return msgspec.convert(result["traits"], Traits)
+        return msgspec.convert(result["traits"], prepared(Traits))
     return DEFAULT_TRAITS if result.get("user_defined") else _BY_NAME.get(name, DEFAULT_TRAITS)
 
 

@@ -12,6 +12,7 @@ from typing import Any, Final, TypedDict
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.telling_line import signed_message, without_particulars
 from harness.checkers.checker import Verdict
 from harness.checkers.finding import Finding
@@ -77,10 +78,10 @@ def _finding(given: Any, checker: str, nodes: Collection[str]) -> Finding:
 
 def _fits(name: str, value: Any) -> bool:
     try:
-        msgspec.convert(value, _TYPES.get(name, Any))
+        msgspec.convert(value, prepared(_TYPES.get(name, Any)))
         for one in value if name == "operations" else ():
             if isinstance(one, dict):
-                msgspec.convert({"f": "", **one}, Operation)
+                msgspec.convert({"f": "", **one}, prepared(Operation))
     except msgspec.ValidationError:
         return False
     return True

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.formats.sessions import SESSIONS_MAX, failed_transaction, transaction
 from harness.formats.source import LINE_BYTES_MAX, UNREADABLE, Source, reason_of
 from harness.history.operation import Operation
@@ -37,8 +38,8 @@ class _File(msgspec.Struct):
     data: list[list[_Transaction]]
 
 
-_sessions_decoder = msgspec.json.Decoder(list[list[_Transaction]])
-_file_decoder = msgspec.json.Decoder(_File)
+_sessions_decoder = msgspec.json.Decoder(prepared(list[list[_Transaction]]))
+_file_decoder = msgspec.json.Decoder(prepared(_File))
 
 
 def read(source: Source, content: bytes) -> Iterator[Operation]:

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.formats.jepsen_edn import with_results
 from harness.formats.missing_processes import UNNAMED, add_processes
 from harness.formats.source import LINE_BYTES_MAX, UNREADABLE, Source, reason_of
@@ -37,7 +38,7 @@ class _Entry(msgspec.Struct, gc=False):
 
 
 _array_decoder = msgspec.json.Decoder(list[msgspec.Raw])
-_entry_decoder = msgspec.json.Decoder(_Entry)
+_entry_decoder = msgspec.json.Decoder(prepared(_Entry))
 
 
 def read(source: Source) -> Iterator[Operation]:

@@ -27,6 +27,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.formats.source import UNREADABLE, Source, reason_of
 from harness.history.operation import Kind, Operation
 from harness.text_files import open_decoded
@@ -65,7 +66,7 @@ class _Unsupported(Exception):
     """An operation that is of neither supported kind."""
 
 
-_decoder = msgspec.json.Decoder(list[_Entry])
+_decoder = msgspec.json.Decoder(prepared(list[_Entry]))
 
 
 def clients_of(folder: Path) -> list[Path]:

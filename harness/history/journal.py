@@ -18,6 +18,7 @@ from typing import BinaryIO
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.errors import UserMistake
 from harness.history.operation import Operation
 from harness.history.paired import HistoryInvalid, pair, place_of
@@ -142,7 +143,7 @@ def load_history(path: Path) -> History:
 
 
 _encoder = msgspec.json.Encoder()
-_decoder = msgspec.json.Decoder(Operation)
+_decoder = msgspec.json.Decoder(prepared(Operation))
 
 
 def _encode_lines(operations: list[Operation]) -> bytes:

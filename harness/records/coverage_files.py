@@ -4,6 +4,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.records.cause_groups import Group
 from harness.records.coverage import Cell
 from harness.store import NotARunFolder, RunFolder
@@ -23,7 +24,7 @@ class Coverage(msgspec.Struct, frozen=True, kw_only=True):
     causes: list[Group]
 
 
-_decoder: msgspec.json.Decoder[Coverage] = msgspec.json.Decoder(Coverage)
+_decoder: msgspec.json.Decoder[Coverage] = msgspec.json.Decoder(prepared(Coverage))
 
 
 def coverage_file(folder: RunFolder) -> Path:

@@ -17,6 +17,7 @@ from typing import Final, Literal
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.checkers.checker import Valid
 from harness.checkers.old_causes import cause_from_entry
 from harness.checkers.signature import NOT_STORED, Cause
@@ -176,7 +177,9 @@ def cause_folder(path: Path) -> Path | None:
 def read_cause(folder: Path) -> StoredCause:
     """Read ``cause.json``. Raises NotARunFolder."""
     try:
-        stored = msgspec.json.decode((folder / _CAUSE_FILE).read_bytes(), type=StoredCause)
+        stored = msgspec.json.decode(
+            (folder / _CAUSE_FILE).read_bytes(), type=prepared(StoredCause)
+        )
     except msgspec.MsgspecError as error:
         raise NotARunFolder(f"{folder / _CAUSE_FILE} is damaged: {error}") from None
     if not stored.cause.message:

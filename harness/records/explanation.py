@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.store import write_atomically
 
 EXPLANATION_FILE: Final = "explanation.json"
@@ -62,7 +63,9 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
 def read_explanation(run: Path) -> Explanation:
     """Return the explanation of a run, which is empty if no later run has added one."""
     try:
-        return msgspec.json.decode((run / EXPLANATION_FILE).read_bytes(), type=Explanation)
+        return msgspec.json.decode(
+            (run / EXPLANATION_FILE).read_bytes(), type=prepared(Explanation)
+        )
     except (OSError, msgspec.DecodeError):  # a report can do without it
         return Explanation()
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.checkers.checker import UNKNOWN, Valid, merge_valid
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import summary as summary_of
@@ -100,6 +101,6 @@ def store_job(store: Store, summaries: Sequence[Summary], places: Sequence[str])
 def stored_job(results: Mapping[str, Any]) -> Job | None:
     """Return the job that a run with these results was part of, if any."""
     try:
-        return msgspec.convert(results.get("job"), Job)
+        return msgspec.convert(results.get("job"), prepared(Job))
     except msgspec.ValidationError:
         return None

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import force_setattr
 
+from cluster.decoding import prepared
 from harness.checkers.old_causes import cause_from_entry, cause_from_words
 from harness.checkers.signature import NOT_STORED, Cause
 from harness.checkers.traits import Promise
@@ -36,7 +37,7 @@ class Commit(msgspec.Struct, frozen=True):
     def of(cls, fields: object) -> Commit:
         """Return the commit that results have stored; an empty one if they are damaged."""
         try:
-            return msgspec.convert(fields, cls)
+            return msgspec.convert(fields, prepared(cls))
         except msgspec.ValidationError:
             return cls()
 

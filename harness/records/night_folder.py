@@ -27,6 +27,7 @@ from typing import BinaryIO
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.errors import UserMistake
 from harness.records.night_progress import Began, Line, Progress, RunLine, fold
 from harness.records.project import COPIES
@@ -40,7 +41,7 @@ GOES_ON_FOR_S = 20 * 3600
 begins.
 """
 
-_lines: msgspec.json.Decoder[Line] = msgspec.json.Decoder(Line)
+_lines: msgspec.json.Decoder[Line] = msgspec.json.Decoder(prepared(Line))
 
 
 _WEBHOOK = re.compile(
@@ -190,7 +191,9 @@ def write_run(step: Path, number: int, line: RunLine) -> None:
 def read_runs(step: Path) -> dict[int, RunLine]:
     """Return the results of the entry's runs by number, also of an interrupted search."""
     return {
-        int(path.stem.removeprefix("run-")): msgspec.json.decode(path.read_bytes(), type=RunLine)
+        int(path.stem.removeprefix("run-")): msgspec.json.decode(
+            path.read_bytes(), type=prepared(RunLine)
+        )
         for path in sorted(step.glob("run-*.json"))
     }
 

@@ -19,6 +19,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from harness.errors import UserMistake
 from harness.records.night_causes import KnownCause, Memory, after_night
 from harness.records.night_evidence import Observation
@@ -45,7 +46,7 @@ def observation_file(step: Path, part: str) -> Path:
 def read_observation(file: Path) -> Observation:
     """Read one observation. Raises UserMistake, because a lost cause could turn a night green."""
     try:
-        return msgspec.json.decode(file.read_bytes(), type=Observation)
+        return msgspec.json.decode(file.read_bytes(), type=prepared(Observation))
     except msgspec.MsgspecError as error:
         raise UserMistake(f"{file} is damaged: {error}; remove it") from None
 
@@ -85,7 +86,7 @@ def _newest_checkpoint(store: Path, plan: str) -> Memory:
 
 def _checkpoint(file: Path) -> Memory:
     try:
-        return msgspec.json.decode(file.read_bytes(), type=Memory)
+        return msgspec.json.decode(file.read_bytes(), type=prepared(Memory))
     except FileNotFoundError:
         return Memory()
     except msgspec.MsgspecError as error:

@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from cluster.decoding import prepared
 from harness.checkers.old_causes import cause_from_stored
 from harness.errors import HarnessError
 from harness.records.crash_causes import Exploration
@@ -57,7 +58,7 @@ def _observation(night: NightFolder, entry: Mapping[str, Any], line: RunLine) ->
     with suppress(HarnessError, OSError, msgspec.MsgspecError):
         run = _stored(night, Path(line.report).parent)
         if line.explored:
-            exploration = msgspec.json.decode(run.results.read_bytes(), type=Exploration)
+            exploration = msgspec.json.decode(run.results.read_bytes(), type=prepared(Exploration))
             seen = [*seen_in_exploration(exploration)]
             program = Program(explored_files(run.path / "cause-1"))
         else:

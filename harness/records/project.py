@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.systems.compose.record import DeploymentRecord
 from harness.store import NotARunFolder, write_atomically
 
@@ -58,7 +59,7 @@ def read_project(run: Path) -> Project | None:
     """
     file = run / _RECORD
     try:
-        project = msgspec.json.decode(file.read_bytes(), type=Project)
+        project = msgspec.json.decode(file.read_bytes(), type=prepared(Project))
     except (FileNotFoundError, NotADirectoryError):
         return None
     except (OSError, msgspec.MsgspecError) as error:

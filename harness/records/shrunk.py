@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.trace import Event
 from harness.records.failure_cause import Cause, causes_of, followers_of, signatures_of
 from harness.store import NotARunFolder, RunFolder, write_atomically
@@ -62,7 +63,9 @@ def measured_rate(run: RunFolder, cause: Cause | None = None) -> FailureRate | N
     """Return the rate that shrinking has measured for `run`, which may be the shrunk run itself."""
     for folder in (shrunk_run(run, cause).path, run.path):
         with suppress(OSError, msgspec.MsgspecError):
-            return msgspec.json.decode((folder / _RATE_FILE).read_bytes(), type=FailureRate)
+            return msgspec.json.decode(
+                (folder / _RATE_FILE).read_bytes(), type=prepared(FailureRate)
+            )
     return None
 
 
@@ -115,7 +118,7 @@ class ShrunkFiles:
     def read(self) -> Shrunk:
         """Read ``shrink.json``. Raises NotARunFolder if it is missing or damaged."""
         try:
-            return msgspec.json.decode(self.about.read_bytes(), type=Shrunk)
+            return msgspec.json.decode(self.about.read_bytes(), type=prepared(Shrunk))
         except FileNotFoundError:
             raise NotARunFolder(f"{self.about} is missing: the run was not shrunk") from None
         except msgspec.MsgspecError as error:

@@ -12,6 +12,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.decoding import prepared
 from cluster.trace import Event, Started, Stopped
 from cluster.worlds.look import Connection
 from harness.checkers.checker import Verdict
@@ -70,7 +71,7 @@ class Wait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 def waits_in(found: Mapping[str, Any]) -> list[Wait]:
     """Return the waits of a finding."""
-    return msgspec.convert(found.get(WAITS, []), list[Wait])
+    return msgspec.convert(found.get(WAITS, []), prepared(list[Wait]))
 
 
 def with_waits(

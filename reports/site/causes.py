@@ -4,6 +4,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.decoding import prepared
 from reports.night_cause_rows import CauseRow, causes_phrase
 from reports.site.folder_view import inside
 from reports.wording import start_phrase
@@ -31,7 +32,7 @@ def newest_causes(root: Path, plan: str) -> NightCauses | None:
         if file is None:
             continue
         try:
-            causes = msgspec.json.decode(file.read_bytes(), type=_Results).causes
+            causes = msgspec.json.decode(file.read_bytes(), type=prepared(_Results)).causes
         except (OSError, msgspec.MsgspecError):
             continue  # the list of runs shows this night as unfinished
         phrase = f"{causes_phrase(causes)}; night of {start_phrase(night.name)}"

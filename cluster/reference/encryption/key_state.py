@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.encryption.errors import RegistryValueMalformed
 from cluster.reference.encryption.key_wrapping import WRAPPED_BYTES
 from cluster.reference.encryption.payloads import (
@@ -65,7 +66,7 @@ class KeyState(msgspec.Struct, frozen=True, array_like=True):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(KeyState).decode
+_decode = msgspec.msgpack.Decoder(prepared(KeyState)).decode
 
 
 def key_state_rows(state: KeyState) -> list[tuple[bytes, bytes]]:

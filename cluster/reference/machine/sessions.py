@@ -14,6 +14,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.machine.kv_requests import STALE, KvRequest, KvResponse
 from cluster.reference.machine.row_keys import SESSION_PREFIX, session_key
 from cluster.reference.machine.rows import StagedRows
@@ -33,7 +34,7 @@ class Session(msgspec.Struct, frozen=True, array_like=True):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(Session).decode
+_decode = msgspec.msgpack.Decoder(prepared(Session)).decode
 
 
 class Sessions:

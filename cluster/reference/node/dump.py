@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.encryption.errors import SidecarError
 from cluster.reference.encryption.key_state import KEYS_ROW, decode_key_state
 from cluster.reference.encryption.registry_rows import REGISTRY_PREFIX
@@ -110,7 +111,7 @@ def _dump_snapshots(disk: SimDisk, root: str) -> list[dict[str, Any]]:
     found: list[dict[str, Any]] = []
     for index in files.indexes():
         try:
-            meta = msgspec.msgpack.decode(files.check(index).meta, type=SnapshotMeta)
+            meta = msgspec.msgpack.decode(files.check(index).meta, type=prepared(SnapshotMeta))
             configuration = configuration_as_data(meta.configuration)
             found.append({"index": index, "usable": True, "configuration": configuration})
         except SnapshotUnusable as error:

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.encryption.envelope import decode_envelope
 from cluster.reference.encryption.node_keys import FRAME_BYTES, is_framed
 from cluster.reference.encryption.payloads import (
@@ -125,7 +126,7 @@ def _group(disk: SimDisk, root: str, cutover: int) -> dict[str, Any]:
 
 
 def _peers(disk: SimDisk, root: str) -> dict[str, Any]:
-    peers = msgspec.json.decode(_content(disk, f"{root}/peers.json"), type=Peers)
+    peers = msgspec.json.decode(_content(disk, f"{root}/peers.json"), type=prepared(Peers))
     configuration = peers.configuration
     return {
         "node": peers.node,
@@ -220,7 +221,7 @@ def _snapshots(disk: SimDisk, root: str) -> list[dict[str, Any]]:
 
 def _snapshot(files: SnapshotFiles, index: int) -> dict[str, Any]:
     try:
-        meta = msgspec.msgpack.decode(files.check(index).meta, type=SnapshotMeta)
+        meta = msgspec.msgpack.decode(files.check(index).meta, type=prepared(SnapshotMeta))
         stream = files.load(index)
         position = 0
 

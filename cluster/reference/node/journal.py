@@ -21,6 +21,7 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.probe import Probe
 from cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
 from cluster.reference.storage.disk import Disk
@@ -147,7 +148,7 @@ def _read(directory: str, records: Iterable[tuple[int, bytes]], torn_bytes: int)
             term, commit = unpack(payload)
             state = HardState(term=term, vote=payload[head:].decode(), commit=commit)
         elif kind in (SNAPSHOT, RESET):
-            meta = msgspec.msgpack.decode(payload, type=SnapshotMeta)
+            meta = msgspec.msgpack.decode(payload, type=prepared(SnapshotMeta))
             if meta.index >= snapshot.index:
                 snapshot = meta
             if kind == RESET:

@@ -13,6 +13,7 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.encryption.errors import KekMismatch
 from cluster.reference.encryption.identity import full_node_id, node16
 from cluster.reference.encryption.key_applier import ONE_LOG
@@ -144,7 +145,7 @@ def answer_key_request(
     if answer is not None:
         return ok(answer(replica, keys))
     if method == _RESYNC:
-        caller = msgspec.convert(body, _Resync).caller_full_node_id
+        caller = msgspec.convert(body, prepared(_Resync)).caller_full_node_id
         replica.read(number, _CallerQuery(caller=caller), now_ns)
         return None
     make = _ENTRIES.get(method)
@@ -152,7 +153,7 @@ def answer_key_request(
         return refused("Unimplemented", f"no admin method {method!r}; {', '.join(KEY_METHODS)}")
     _require_leader(replica)
     arguments, entry_of = make
-    given = msgspec.convert(body, arguments)
+    given = msgspec.convert(body, prepared(arguments))
     state = decode_key_state(replica.machine.store.get(KEYS_ROW))
     try:
         payload = entry_of(replica, keys, state, given)

@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.node.group_state import GroupState
 from cluster.reference.node.peers import Peers, save_peers
 from cluster.reference.raft.configuration import Change, Configuration
@@ -41,7 +42,7 @@ def parse_change(body: Mapping[str, Any], reachable: tuple[str, ...]) -> tuple[C
     """
     fields = {name: value for name, value in body.items() if name != "expected_index"}
     try:
-        change = msgspec.convert(fields, Change)
+        change = msgspec.convert(fields, prepared(Change))
         expected_index = msgspec.convert(body.get("expected_index", -1), int)
     except msgspec.ValidationError as error:
         raise ValueError(str(error)) from error

@@ -8,6 +8,7 @@ from contextlib import closing
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.probe import Probe
 from cluster.reference.raft.configuration import Configuration
 from cluster.reference.storage.disk import Disk
@@ -53,7 +54,7 @@ def check_peers(disk: Disk, directory: str, expected: Peers, probe: Probe) -> Pe
     with closing(disk.open(path)) as file:
         content = file.read(0, file.size())
     try:
-        found = msgspec.json.decode(content, type=Peers)
+        found = msgspec.json.decode(content, type=prepared(Peers))
     except msgspec.DecodeError as error:
         raise WrongDisk(
             f"{path} is damaged, so nobody knows whose directory this is: {error}"

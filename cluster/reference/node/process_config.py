@@ -9,6 +9,7 @@ from typing import Annotated
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.node.config import NodeConfig
 from cluster.requests import CrashOrder
 
@@ -79,7 +80,7 @@ class ProcessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
 def read_process_config(path: str) -> ProcessConfig:
     """Read the file at `path`. Raises ConfigRefused."""
     try:
-        config = msgspec.json.decode(Path(path).read_bytes(), type=ProcessConfig)
+        config = msgspec.json.decode(Path(path).read_bytes(), type=prepared(ProcessConfig))
     except (OSError, msgspec.DecodeError) as error:
         raise ConfigRefused(f"{path}: {error}") from error
     missing = sorted(set(config.node.peers) - {config.node.name} - set(config.peers))

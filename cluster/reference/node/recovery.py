@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.old_fields import OldFields
 from cluster.reference.encryption.errors import KekNotConfigured
 from cluster.reference.encryption.key_state import KEYS_ROW
@@ -256,7 +257,7 @@ def _newest_snapshot(
             failure = error
             continue
         if index == recorded.index or 0 < first_entry <= index + 1:
-            return msgspec.msgpack.decode(pair.meta, type=SnapshotMeta)
+            return msgspec.msgpack.decode(pair.meta, type=prepared(SnapshotMeta))
     raise failure
 
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.encryption.errors import SidecarError
 from cluster.reference.encryption.identity import full_node_id, node16
 from cluster.reference.encryption.key_state import (
@@ -109,7 +110,7 @@ def owner_of(disk: SimDisk) -> Peers:
     """Return whose data folder this is. Raise RepairRefused."""
     try:
         with closing(disk.open("g0/peers.json")) as file:
-            return msgspec.json.decode(file.read(0, file.size()), type=Peers)
+            return msgspec.json.decode(file.read(0, file.size()), type=prepared(Peers))
     except (OSError, msgspec.DecodeError) as error:
         raise RepairRefused(f"g0/peers.json cannot be read: {error}") from None
 

@@ -50,6 +50,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.encryption.payloads import Registration
 from cluster.reference.machine.admin_gate import AdminNode, answer_admin
 from cluster.reference.machine.entries import encode_entry, encode_registration_payload
@@ -334,7 +335,7 @@ class RequestHandlers:
         return ok({"started": replica.start_snapshot()})
 
     def _arm(self, replica: Replica, number: int, body: dict[str, Any], now_ns: int) -> Reply:
-        order = msgspec.convert(body, CrashOrder)
+        order = msgspec.convert(body, prepared(CrashOrder))
         try:
             check_order(order)
         except UnknownCrashPoint as error:

@@ -18,6 +18,7 @@ from typing import Any, Protocol
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.node.clock import NodeClock
 from cluster.reference.node.connections import ENTRANCES_MAX, IncomingConnection, PeerConnection
 from cluster.reference.node.frames import (
@@ -300,14 +301,16 @@ class Server:
         return ok()
 
     def _cut(self, body: dict[str, Any]) -> None:
-        self._cuts = msgspec.convert(body, LinkCuts)
+        self._cuts = msgspec.convert(body, prepared(LinkCuts))
 
     def _heal(self, body: dict[str, Any]) -> None:
         self._cuts = LinkCuts()
 
     def _set_clock_rate(self, body: dict[str, Any]) -> None:
         """Change the clock's rate; the end of the turn sets the timer again."""
-        self._clock.set_drift(msgspec.convert(body, ClockRate).drift_ppm, self._world_ns())
+        self._clock.set_drift(
+            msgspec.convert(body, prepared(ClockRate)).drift_ppm, self._world_ns()
+        )
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

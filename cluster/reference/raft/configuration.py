@@ -16,6 +16,7 @@ other entry begins with that byte.
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.raft.errors import ChangeRefused
 
 _TAG = b"\x02"
@@ -118,4 +119,4 @@ def decode_configuration(data: bytes, index: int) -> Configuration:
     return Configuration(voters, outgoing, learners, index)
 
 
-_names = msgspec.msgpack.Decoder(tuple[_Names, _Names, _Names]).decode
+_names = msgspec.msgpack.Decoder(prepared(tuple[_Names, _Names, _Names])).decode

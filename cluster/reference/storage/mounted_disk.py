@@ -9,6 +9,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.mount_protocol import MARK, NO_DATA, POWER_OFF, UNSYNCED_FILE, UnsyncedWork
 from cluster.power_loss import Below
 from cluster.reference.storage.disk import Lines, Lock
@@ -32,7 +33,7 @@ class MountedDisk(RealDisk):
 
     def unsynced(self, path: str) -> Lines:
         report = Path(self._mount, UNSYNCED_FILE).read_bytes()
-        work = msgspec.json.decode(report, type=UnsyncedWork)
+        work = msgspec.json.decode(report, type=prepared(UnsyncedWork))
         ledger = Unsynced()
         for name, first, end in work.files:
             ledger.wrote(ledger.file(name), first, end)

@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.systems.compose.deployment import Deployment
 from cluster.systems.compose.engine import NoDocker, images_of, resolved
 from cluster.systems.compose.left_out import left_out, without_left_out
@@ -133,7 +134,7 @@ def _image_keys(project: dict[str, Any]) -> dict[str, object]:
 
 def _remembered(file: Path) -> _Answers:
     try:
-        return msgspec.json.decode(file.read_bytes(), type=_Answers)
+        return msgspec.json.decode(file.read_bytes(), type=prepared(_Answers))
     except (OSError, msgspec.DecodeError):
         return _Answers("", {"services": {}}, {})
 

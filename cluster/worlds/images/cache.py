@@ -20,6 +20,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.long_waits import named_wait
 from cluster.systems.compose.deployment import Container
 from cluster.systems.compose.engine import IMAGE_S, output_of
@@ -77,7 +78,7 @@ def _image(image_id: str) -> Image:
 
 
 def _read(about: Path) -> Image:
-    image = msgspec.json.decode(about.read_bytes(), type=Image)
+    image = msgspec.json.decode(about.read_bytes(), type=prepared(Image))
     return msgspec.structs.replace(image, root=str(about.with_name("root")))  # it may have moved
 
 

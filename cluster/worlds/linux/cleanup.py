@@ -17,6 +17,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.errors import WorldFailed
 
 
@@ -143,7 +144,7 @@ def end_leftovers(directory: Path) -> list[int]:
     killed = []
     for path in sorted(directory.glob("*.json")):
         try:
-            found = msgspec.json.decode(path.read_bytes(), type=_ProcessFile)
+            found = msgspec.json.decode(path.read_bytes(), type=prepared(_ProcessFile))
         except FileNotFoundError:
             continue
         except msgspec.DecodeError as error:

@@ -17,6 +17,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.cleanup import runtime_directory, start_ticks
 from cluster.worlds.linux.programs import LocalRunner, missing_programs, works_apart
@@ -132,7 +133,7 @@ def _repairing(directory: Path) -> Iterator[None]:
 
 def _repair_run(path: Path) -> list[str]:
     try:
-        run = msgspec.json.decode(path.read_bytes(), type=_Run)
+        run = msgspec.json.decode(path.read_bytes(), type=prepared(_Run))
     except FileNotFoundError:
         return []
     except msgspec.DecodeError as error:

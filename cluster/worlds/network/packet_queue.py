@@ -19,6 +19,7 @@ from zlib import crc32
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.programs import LocalRunner, elevation, in_namespace, module_path
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
@@ -145,7 +146,7 @@ class PacketQueue:
             raise WorldFailed(
                 f"the packet queue daemon exited with {daemon.wait(_END_S)}; see its standard error"
             )
-        return msgspec.json.decode(answer, type=Counts)
+        return msgspec.json.decode(answer, type=prepared(Counts))
 
 
 def _end(daemon: subprocess.Popen[bytes]) -> None:

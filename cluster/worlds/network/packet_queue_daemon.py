@@ -19,6 +19,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.network.packet_queue_fates import DelayQueue, fate_of
 from cluster.worlds.network.packet_queue_netlink import (
     NETLINK_NETFILTER,
@@ -103,7 +104,7 @@ class _Daemon:
         data = os.read(sys.stdin.fileno(), RECEIVE_BYTES)
         *lines, self._input = (self._input + data).split(b"\n")
         for line in lines:
-            order = msgspec.json.decode(line, type=Order)
+            order = msgspec.json.decode(line, type=prepared(Order))
             self._faults = {(source, target): fault for source, target, fault in order.faults}
             sys.stdout.buffer.write(msgspec.json.encode(self._counts) + b"\n")
             sys.stdout.flush()

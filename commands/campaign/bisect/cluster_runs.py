@@ -21,6 +21,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from cluster.decoding import prepared
 from commands.campaign.bisect.commit_runs import ANSWER_FILE, Question, count_run, end_when_asked
 from commands.campaign.bisect.rules import Runs, mark_of
 from commands.campaign.run.outcome import Finished
@@ -44,7 +45,7 @@ class ClusterRequest(Question, frozen=True, kw_only=True):
 def run_cluster_commit(request_file: str) -> None:
     """In the process of a commit: make its runs, and write what they showed beside the request."""
     file = Path(request_file)
-    request = msgspec.json.decode(file.read_bytes(), type=ClusterRequest)
+    request = msgspec.json.decode(file.read_bytes(), type=prepared(ClusterRequest))
     end_when_asked()
     os.environ["PYTHONBREAKPOINT"] = "0"  # one that was committed would wait for ever
     runs = _runs(request, partial(_in_todays_harness, request))
@@ -139,7 +140,7 @@ def _in_own_harness(
             last = [f"exit code {done.returncode}", *done.stderr.splitlines()][-1]
             raise RunFailed(re.sub(r"^reprise: (internal error, )?| \(traceback in .*", "", last))
         return Finished(
-            scenario=msgspec.convert(tomllib.loads(run.read_scenario()), Scenario),
+            scenario=msgspec.convert(tomllib.loads(run.read_scenario()), prepared(Scenario)),
             results=stored.read_results(),
             history=stored.read_history().operations,
             trace=(),

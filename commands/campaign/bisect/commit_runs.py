@@ -18,6 +18,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.systems.secrets_around import kept_variables
 from cluster.worlds.hosts.namespaces.opened_files import SWITCH
 from cluster.worlds.hosts.ssh.addresses import SshAccess
@@ -84,7 +85,7 @@ def end_when_asked() -> None:
 def run_commit(request_file: str) -> None:
     """In the process of a commit: make its runs, and write what they showed beside the request."""
     file = Path(request_file)
-    request = msgspec.json.decode(file.read_bytes(), type=Request)
+    request = msgspec.json.decode(file.read_bytes(), type=prepared(Request))
     end_when_asked()
     os.environ[SWITCH] = "1"  # nobody asks which files these runs open
     runs = Runs()
@@ -104,7 +105,7 @@ def run_commit(request_file: str) -> None:
 def list_kept_variables(request_file: str) -> None:
     """In a process of its own: write the `kept_variables` of the system beside the request."""
     file = Path(request_file)
-    request = msgspec.json.decode(file.read_bytes(), type=Request)
+    request = msgspec.json.decode(file.read_bytes(), type=prepared(Request))
     sys.dont_write_bytecode = True  # it is the user's checkout
     with suppress(HarnessError):  # then all are masked
         run = open_run(Path(request.run))

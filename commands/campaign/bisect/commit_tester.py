@@ -16,6 +16,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.masking.mask import STARS, Secrets
 from cluster.systems.secrets_around import secrets_around
 from cluster.worlds.masked_folder import masking
@@ -86,7 +87,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
         answer, exit_code = self._ask(self.work, request, log)
         if not answer:
             return Runs(error=f"its runs ended with exit code {exit_code}")
-        runs = msgspec.json.decode(answer, type=Runs)
+        runs = msgspec.json.decode(answer, type=prepared(Runs))
         return msgspec.structs.replace(runs, error=self._secrets().mask().text(runs.error))
 
     def _ask(self, work: Callable[[str], None], request: Question, log: Path) -> tuple[bytes, int]:

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from commands.campaign.search.run_record import RunRecord
 from harness.records.night_folder import whole_lines
 
@@ -18,7 +19,7 @@ class _FinishedSeed(msgspec.Struct, frozen=True):
     spent_s: float
 
 
-_finished_seeds: msgspec.json.Decoder[_FinishedSeed] = msgspec.json.Decoder(_FinishedSeed)
+_finished_seeds: msgspec.json.Decoder[_FinishedSeed] = msgspec.json.Decoder(prepared(_FinishedSeed))
 
 
 @contextmanager

@@ -18,6 +18,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.node_names import name_services
 from cluster.rules import NEWEST_RULES, Rules
 from cluster.systems.attributes import check_attributes
@@ -204,7 +205,7 @@ def _option(kind: type[System], name: str, value: Any) -> Any:
         return by_text[str(value)]
     form = allowed if isinstance(allowed, type) else type(allowed)
     try:
-        msgspec.convert(value, form)
+        msgspec.convert(value, prepared(form))
     except msgspec.ValidationError:
         like = form.__name__ if form is allowed else f"a value like {allowed!r}"
         raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {like}") from None

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.encryption.key_state import KEYS_ROW, decode_key_state
 from cluster.reference.encryption.registry_rows import REGISTRY_PREFIX, decode_key, decode_row
 from cluster.reference.machine.kv_requests import (
@@ -157,7 +158,7 @@ def _session(stored: bytes | None) -> tuple[Any, int]:
     """Return the last request number of a session and the entry that holds the request."""
     if stored is None:
         return None, 0
-    session = msgspec.msgpack.decode(stored, type=Session)
+    session = msgspec.msgpack.decode(stored, type=prepared(Session))
     return f"request {session.sequence}", session.stamp // BATCH_MAX
 
 

@@ -21,6 +21,7 @@ from typing import BinaryIO
 
 import msgspec
 
+from cluster.decoding import prepared
 from commands.campaign.run.evidence import ERROR_FILE, has_logs, where_logs_are
 from commands.campaign.run.stages import Stage, StageTimes, listening
 from harness.errors import HarnessError, RunFailed, SystemFailed
@@ -72,7 +73,7 @@ class ProcessNote:
 
     def _stages(self) -> list[Stage]:
         lines = re.findall(r"^\{.*\}$", self._text(), re.MULTILINE)
-        return [msgspec.json.decode(line, type=Stage) for line in lines]
+        return [msgspec.json.decode(line, type=prepared(Stage)) for line in lines]
 
 
 def inherited_note(path: str) -> str:

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.decoding import prepared
 from commands.campaign.shrink.recorded_schedule import are_timed, moment_s
 from commands.campaign.shrink.smaller_scenarios import RATE_MIN_HZ, trimmed
 from harness.checkers.finding import Finding
@@ -40,7 +41,7 @@ def blamed_s(
     for wait in waits_in(found):
         if wait.is_stuck and wait.power_lost_ns is not None:
             return wait.power_lost_ns / SECOND_NS
-    struck = msgspec.convert(results.get(STRUCK) or [], list[StruckFault])
+    struck = msgspec.convert(results.get(STRUCK) or [], prepared(list[StruckFault]))
     struck = [one for one in struck if one.at_ns < end_s * SECOND_NS]
     losses = [one for one in struck if one.fault == "power" and found.get(UNSYNCED)]
     times_ns = [one.at_ns for one in losses or struck]

@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from commands.campaign.shrink.seed_count import SeedCount
 from harness.records.failure_cause import Cause
 from reports.wording import counted
@@ -33,7 +34,7 @@ def needed_lines(summary: Mapping[str, Any]) -> list[str]:
 
 def seed_lines(summary: Mapping[str, Any]) -> list[str]:
     """Return the lines that say how many seeds the test has, and why."""
-    seeds = msgspec.convert(summary["test_seeds"], SeedCount)
+    seeds = msgspec.convert(summary["test_seeds"], prepared(SeedCount))
     return [f"  {sentence}" for sentence in seeds.sentences()]
 
 

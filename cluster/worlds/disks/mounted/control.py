@@ -19,6 +19,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.disks.mounted.messages import (
     Arm,
     Fail,
@@ -78,7 +79,7 @@ class Control:
             if not line:
                 return
             try:
-                request = msgspec.json.decode(line, type=Request)
+                request = msgspec.json.decode(line, type=prepared(Request))
                 value = msgspec.json.encode(self._carry_out(request))
                 mistake = self._operations.mistake if self._operations else ""
                 reply = Reply(mistake, msgspec.Raw(value))

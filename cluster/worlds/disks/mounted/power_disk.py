@@ -36,6 +36,7 @@ from typing import Literal, Self
 import msgspec
 
 from cluster.command_name import CALLED
+from cluster.decoding import prepared
 from cluster.ledger import LedgerRecord
 from cluster.mount_protocol import FORGETTING_S
 from cluster.worlds.disks.mounted.device import DeviceFault
@@ -282,7 +283,7 @@ class PowerDisk:
             line = process.stdout.readline() if process and process.stdout else ""
         except ValueError:
             line = ""
-        return msgspec.json.decode(line, type=Strike) if line else None
+        return msgspec.json.decode(line, type=prepared(Strike)) if line else None
 
     def release(self) -> None:
         """Let the held operation fail; its program must be dead."""
@@ -294,11 +295,11 @@ class PowerDisk:
         What was written can be many megabytes, and the caller stands still while they are sent.
         """
         reply = self._request(Ledger(since, with_data))
-        return msgspec.json.decode(reply, type=list[LedgerRecord])
+        return msgspec.json.decode(reply, type=prepared(list[LedgerRecord]))
 
     def status(self) -> StatusReply:
         """Return whether the power is off, and how often it was lost."""
-        return msgspec.json.decode(self._request(Status()), type=StatusReply)
+        return msgspec.json.decode(self._request(Status()), type=prepared(StatusReply))
 
     def close(self) -> None:
         """Unmount the disk and end the daemon.
@@ -354,7 +355,7 @@ class PowerDisk:
                     connection.connect(name)
                 connection.sendall(msgspec.json.encode(request) + b"\n")
                 with connection.makefile("rb") as lines:
-                    reply = msgspec.json.decode(lines.readline(), type=Reply)
+                    reply = msgspec.json.decode(lines.readline(), type=prepared(Reply))
         except (OSError, msgspec.DecodeError) as error:
             raise WorldFailed(
                 f"{self.mount}: the daemon of the disk does not answer: {error}"

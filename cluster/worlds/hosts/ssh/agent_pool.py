@@ -10,6 +10,7 @@ from typing import TypeVar
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.docker.wheels import ImagePython
 from cluster.worlds.hosts.ssh.addresses import HostAddress, SshAccess
@@ -89,7 +90,7 @@ def examine(reach: SshAccess, nodes: int, *, as_root: bool = False) -> list[Host
 
 def examined(agent: AgentClient) -> HostAbilities:
     """Return what the host of `agent` can do. Blocks."""
-    found = msgspec.convert(agent.call("examine"), HostAbilities)
+    found = msgspec.convert(agent.call("examine"), prepared(HostAbilities))
     return msgspec.structs.replace(found, address=agent.address)
 
 

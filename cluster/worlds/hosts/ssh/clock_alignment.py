@@ -17,6 +17,7 @@ from collections import deque
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.trace import Committed, Event, RoleChanged, Started
 
 _READINGS = 32
@@ -26,7 +27,7 @@ of it.
 """
 _MILLION = 1_000_000
 
-_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
+_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(prepared(Event))
 _encoder = msgspec.json.Encoder()
 
 

@@ -19,6 +19,7 @@ from zlib import crc32
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.ssh.agent_messages import FileChunk, ToHarness
 from cluster.worlds.hosts.ssh.file_follower import FileFollower
@@ -94,7 +95,8 @@ class NodeCommands:
         of links.
         """
         bad = {
-            (source, target): msgspec.convert(fault, LinkFault) for source, target, fault in faults
+            (source, target): msgspec.convert(fault, prepared(LinkFault))
+            for source, target, fault in faults
         }
         pairs = [(source, target) for source, target in cut]
         await asyncio.to_thread(opened(self._links).apply, addresses, pairs, bad)

@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.worlds.assertion_writes import RECORD
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.host import IsolatedHost
@@ -53,7 +54,7 @@ class SystemCommands(NodeCommands):
 
     async def open(self, **order: Any) -> str:
         """Make the node's disk; return its folder. Installs the program if it is missing."""
-        wanted = msgspec.convert(order, SystemOrder)
+        wanted = msgspec.convert(order, prepared(SystemOrder))
         if os.geteuid() != 0:
             raise WorldMissing(
                 "systems over SSH need root on their hosts",
@@ -153,17 +154,17 @@ class SystemCommands(NodeCommands):
         return await getattr(opened(self._host), what)(*arguments)
 
     async def arm(self, crash: dict[str, Any] | None) -> None:
-        wanted = None if crash is None else msgspec.convert(crash, DiskCrash)
+        wanted = None if crash is None else msgspec.convert(crash, prepared(DiskCrash))
         host = opened(self._host)
         await asyncio.to_thread(host.arm, wanted)
         if wanted is None and host.killed_by:  # the harness learns of a strike with the end
             await host.wait(STRIKE_TIMEOUT_S)
 
     async def disk_fault(self, **fault: Any) -> None:
-        await opened(self._host).disk_fault(msgspec.convert(fault, DiskFault))
+        await opened(self._host).disk_fault(msgspec.convert(fault, prepared(DiskFault)))
 
     async def limit(self, **limits: Any) -> None:
-        await opened(self._host).limit(msgspec.convert(limits, Limits))
+        await opened(self._host).limit(msgspec.convert(limits, prepared(Limits)))
 
     # -- private -----------------------------------------------------------------------------------
 

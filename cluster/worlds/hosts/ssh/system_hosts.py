@@ -17,6 +17,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.node_names import OWN
 from cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write, take_record
 from cluster.worlds.disks.mounted.messages import LostWork
@@ -249,7 +250,7 @@ class RemoteHost:
         await self._do("lose_power")
 
     async def lost_work(self) -> LostWork:
-        return msgspec.convert(await self._do("lost_work"), LostWork)
+        return msgspec.convert(await self._do("lost_work"), prepared(LostWork))
 
     async def settle(self) -> None:
         await self._do("settle")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.ledger import LedgerPart
 from cluster.worlds.disks.mounted.power_disk import PowerDisk
 
@@ -49,7 +50,7 @@ class LedgerFile:
             return
         with self._path.open("rb") as file:
             for line in file:
-                yield msgspec.json.decode(line, type=LedgerPart)
+                yield msgspec.json.decode(line, type=prepared(LedgerPart))
 
 
 def image_of(root: Path) -> dict[str, tuple[int, int]]:

@@ -7,9 +7,10 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.trace import Applied, Event
 
-_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
+_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(prepared(Event))
 
 
 class TraceReader:

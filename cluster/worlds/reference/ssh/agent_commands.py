@@ -17,6 +17,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.node.process_config import ProcessConfig
 from cluster.worlds.disks.data_directories import DataDirectories
 from cluster.worlds.disks.directory_tree import DirectoryTree
@@ -68,7 +69,7 @@ class AgentCommands(NodeCommands, HostCommands):
 
     async def open(self, **order: Any) -> OpenedNode:
         """Undo what killed agents left, and make the node's folder and reserve its port."""
-        wanted = msgspec.convert(order, OpenOrder)
+        wanted = msgspec.convert(order, prepared(OpenOrder))
         repair_host()
         changes = self._prepare(wanted.cluster, wanted.node, wanted.seed)
         self._node = wanted.node
@@ -122,7 +123,7 @@ class AgentCommands(NodeCommands, HostCommands):
     async def start(self, config: dict[str, Any]) -> int:
         """Start the node; return its process id."""
         process = await opened(self._host).start(
-            msgspec.convert(config, ProcessConfig), self._on_exit
+            msgspec.convert(config, prepared(ProcessConfig)), self._on_exit
         )
         assert isinstance(process, NodeProcess)
         self._process = process
@@ -150,7 +151,7 @@ class AgentCommands(NodeCommands, HostCommands):
 
     async def limit(self, **limits: Any) -> None:
         """Limit the running process: open files, and processor and memory if this user may."""
-        wanted = msgspec.convert(limits, Limits)
+        wanted = msgspec.convert(limits, prepared(Limits))
         if self._process is not None and self._process.exit_code is None:
             limit_open_files(self._process.pid, wanted.open_files)
             await asyncio.to_thread(opened(self._group).apply, self._process.pid, wanted)
@@ -158,11 +159,13 @@ class AgentCommands(NodeCommands, HostCommands):
     async def damage(self, **damage: Any) -> dict[str, Any]:
         """Damage the node's disk in any way but a swap. The node must be down."""
         self._power_on()
-        wanted = msgspec.convert(damage, FileDamage)
+        wanted = msgspec.convert(damage, prepared(FileDamage))
         return await asyncio.to_thread(opened(self._directories).damage, [self._node], wanted)
 
     async def disk_fault(self, **fault: Any) -> None:
-        opened(self._surroundings).disks.fault(self._node, msgspec.convert(fault, DiskFault))
+        opened(self._surroundings).disks.fault(
+            self._node, msgspec.convert(fault, prepared(DiskFault))
+        )
 
     async def disk_heal(self) -> None:
         opened(self._surroundings).disks.of(self._node).heal()

@@ -17,6 +17,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.reference.node.process_config import Address, ProcessConfig
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.ssh.addresses import SshAccess
@@ -106,7 +107,9 @@ class SshHost:
         self.clock = HostClock(same=examined.boot == boot())
         self._translator = Translator(self.clock, self._start_ns)
         agent.follow_clock(self.clock)
-        opened = msgspec.convert(agent.call("open", **msgspec.to_builtins(order)), OpenedNode)
+        opened = msgspec.convert(
+            agent.call("open", **msgspec.to_builtins(order)), prepared(OpenedNode)
+        )
         self.home, self.parent, self._listen = opened.home, opened.pid, opened.listen
         self.address = (agent.address, opened.listen[1])
 

@@ -12,6 +12,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from cluster.decoding import prepared
 from cluster.trace import Appended, Event, SnapshotTaken
 from harness.checkers.memberships import Members
 from harness.checkers.reference.raft.committed_log import UNKNOWN, GroupLog
@@ -20,7 +21,7 @@ from harness.checkers.reference.raft.decisions import Report
 _TAG = b"\x02"
 """Begins the entry of a configuration; voters, outgoing voters and learners follow."""
 _Names = tuple[str, ...]
-_names = msgspec.msgpack.Decoder(tuple[_Names, _Names, _Names]).decode
+_names = msgspec.msgpack.Decoder(prepared(tuple[_Names, _Names, _Names])).decode
 
 
 class ConfigurationRules:
