@@ -144,11 +144,12 @@ def assert_faults_are_true(scenario, text, stored, also=()):
 
 def replays_after_kills(trace):
     """Return for each kill how many entries the next process has applied a second time."""
-    applied = [event for event in trace if type(event) is Applied and event.decision != "halt"]
+    applied = [event for event in trace if type(event) is Applied]
     counts = []
     for kill in (event for event in trace if type(event) is Stopped and event.cause == "kill"):
         own = [event for event in applied if event.node == kill.node]
-        before = {event.index for event in own if event.incarnation <= kill.incarnation}
+        taken = [event for event in own if event.decision != "halt"]
+        before = {event.index for event in taken if event.incarnation <= kill.incarnation}
         after = [event.index for event in own if event.incarnation == kill.incarnation + 1]
         counts.append(sum(index in before for index in after))
     return counts

@@ -66,4 +66,7 @@ def meaning_of(checker: str, found: Finding) -> str:
     """Return the rule that a finding has broken; ``""`` for a checker that is not ours."""
     if found.invariant == STIMULUS:
         return ""
+    is_older = found.get("epoch_entry", 0) < found.get("epoch_row", 0)
+    if is_older and name_of(found.invariant) == "replay-changes-nothing":
+        return "replays of an older epoch must change nothing"
     return _OF_INVARIANTS.get(name_of(found.invariant)) or _OF_CHECKERS.get(checker, "")

@@ -83,8 +83,10 @@ def _crashes(trace: Sequence[Event]) -> list[_Crash]:
     """Node -> (group, index) -> the incarnation that has applied the entry first."""
     for event in trace:
         node, incarnation = event.node, event.incarnation
-        if type(event) is Applied and event.decision != "halt":
-            first = first_applied_in[node].setdefault((event.group, event.index), incarnation)
+        if type(event) is Applied:
+            first = first_applied_in[node].get((event.group, event.index), incarnation)
+            if event.decision != "halt":  # but a halt at an entry that it once took is a replay
+                first_applied_in[node][event.group, event.index] = first
             if first < incarnation and (crash := crashes.get((node, incarnation - 1))):
                 crash.replayed_entries += 1
         elif type(event) is HitPoint and event.action in CRASHES:

@@ -165,19 +165,19 @@ def test_the_entries_that_a_halted_replica_repeats_count_once():
 
 @pytest.mark.parametrize(("cause", "broken"), [("kill", []), ("stop", ["I2"])])
 def test_a_replica_has_halted_only_if_its_process_ended_so(cause, broken):
-    """One that is killed first is not to blame, unlike one that runs on to the end of the run."""
+    """One that is killed first is not to blame, unlike one that ends as if all were well."""
     builder = registered()
     index = builder.propose(builder.register_data("n1", 1))
     for node in builder.nodes:
         builder.apply(node, index)
-        if node != "n1":
+        if node == "n1":
             assert builder.events.pop().cause == "halt"
-            builder.stop(node, cause)
+            builder.stop(node, cause, 0 if cause == "stop" else -9)
 
     verdict = judged(builder, POISON, expect_halt="rollback")
 
     assert invariants(verdict) == broken
-    assert (verdict.facts["rollback_replicas"], verdict.facts["rollback_replicas_again"]) == (1, 0)
+    assert (verdict.facts["rollback_replicas"], verdict.facts["rollback_replicas_again"]) == (2, 0)
 
 
 @pytest.mark.parametrize("epoch", [0, 2, 9])

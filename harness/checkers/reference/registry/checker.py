@@ -23,7 +23,6 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from cluster.crash_points import point_phrase
-from cluster.reference.encryption.identity import node16
 from cluster.reference.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION
 from cluster.trace import Applied, Event, Fault, Halted, HitPoint, Installed, Started, Stopped
 from harness.checkers.checker import Run, Verdict
@@ -36,6 +35,7 @@ from harness.checkers.reference.registry.figures import (
     OLDER_REPLAYS,
     ROLLBACKS,
     ReplayCounts,
+    concurrent_registrations,
     halt_facts,
 )
 from harness.checkers.reference.registry.halts import completed_halts
@@ -97,8 +97,6 @@ class _RunCheck:
         }
         """Nodes that a fault started without a key-encryption key."""
         self._replays = ReplayCounts()
-        self._halting: set[tuple[str, int]] = set()
-        """The (node, group) that have come to their halt at the poison, and did not run on."""
         self._models = dict(reference_registries(run.trace))
         self._facts["registrations_committed"] = sum(
             model.registrations for model in self._models.values()
@@ -119,7 +117,7 @@ class _RunCheck:
 
     def verdict(self) -> Verdict:
         """Return the verdict after all events."""
-        self._facts["concurrent_registrations"] = _concurrent_registrations(self._run)
+        self._facts["concurrent_registrations"] = concurrent_registrations(self._run)
         halts = self._poison_halts()
         self._facts["halts_expected"] += len(halts)
         self._check_final_state()
@@ -171,9 +169,21 @@ class _RunCheck:
                     index=index,
                     breaks=self._tick_of_poison(group),
                 )
-            if event.cause == "stop" and replica.halted_at:
-                self._halting.discard((node, group))
+            self._check_exit_code(event, replica)
             replica.stopped(event)
+
+    def _check_exit_code(self, event: Stopped, replica: ReplicaState) -> None:
+        """Check that a halt at the poison has ended its process, unless that has more groups."""
+        poison = self._model(0).halt
+        if poison is None or replica.halted_at != poison.index or event.exit_code != 0:
+            return
+        if self._run.options.get("groups", 1) == 1:
+            kind = HALT_KINDS[poison.error_class]
+            what = (
+                f"{event.node} halted at entry {poison.index} ({kind}), "
+                "but its process ended with exit code 0"
+            )
+            self._violation(_INVARIANT_OF_KIND[kind], what, event, index=poison.index)
 
     def _started(self, event: Started) -> None:
         self._crashes.observe(event)
@@ -203,6 +213,8 @@ class _RunCheck:
             self._replays.add(
                 event,
                 follows_halt=replica.follows_halt,
+                must_halt=event.decision == "halt"
+                and (self._is_at_poison(event) or self._has_local_cause(event, replica)),
                 is_seen_by_disk=self._disk_writes(event) is not None,
             )
         if event.decision == "halt":
@@ -366,16 +378,17 @@ class _RunCheck:
         if self._is_at_poison(event):
             self._note_expected_halt(event, replica)
             return
-        cause = replica.local_cause(event.index, event.error_class) or (
-            event.node in self._without_key and event.error_class == "KekNotConfigured"
-        )
-        if cause:
+        if self._has_local_cause(event, replica):
             self._facts["halts_expected"] += 1
             self._facts["failures_halted"] += 1
             return
         self._facts["halts_unexpected"] += 1
         expected = self._model(event.group).expectations.get(event.index)
         self._report_unexpected_halt(event, replica, expected)
+
+    def _has_local_cause(self, halt: Applied | Halted, replica: ReplicaState) -> bool:
+        lacks_key = halt.node in self._without_key and halt.error_class == "KekNotConfigured"
+        return lacks_key or bool(replica.local_cause(halt.index, halt.error_class))
 
     def _is_at_poison(self, halt: Applied | Halted) -> bool:
         poison = self._model(halt.group).halt
@@ -394,7 +407,6 @@ class _RunCheck:
     def _note_expected_halt(self, event: Applied | Halted, replica: ReplicaState) -> None:
         kind = HALT_KINDS[event.error_class]
         replica.poisoned_at = event.index
-        self._halting.add((event.node, event.group))
         if isinstance(event, Applied) and (event.row_writes or event.row_after != event.row_before):
             what = f"{event.node} halted at entry {event.index} ({kind}) but changed the row"
             self._violation(_INVARIANT_OF_KIND[kind], what, event)
@@ -463,12 +475,10 @@ class _RunCheck:
         if not any(operation.f == "propose_raw" for operation in self._run.history):
             what = f"entry {poison.index} ({kind}) was accepted by the public API"
             self._violation("requests-never-halt", what, **fields)
-        halted = {halt.node for halt in self._poison_halts() if halt.group == group}
         # One that crashed on its way to the halt may never learn of the commit again.
-        halting = {node for node, its_group in self._halting if its_group == group}
-        gone = halted | halting | self._out_of_service(group)
+        halted = [node for node in self._run.nodes if self._replicas[node, group].poisoned_at]
         members = members_at(self._run.trace, group, poison.index, self._run.nodes)
-        if members.has_without(gone):
+        if members.has_without({*halted, *self._out_of_service(group)}):
             voters = [node for node in members.voters if node in halted]
             what = (
                 f"entry {poison.index} ({kind}) was committed, "
@@ -553,22 +563,3 @@ def _first_difference(actual: Sequence[str], expected: Sequence[str]) -> str:
         if rows
     ]
     return f"{' and '.join(parts)}, against the committed log"
-
-
-def _concurrent_registrations(run: Run) -> int:
-    """Return the number of ``register`` operations invoked while another one of the same row was
-    open.
-    """
-    open_rows: dict[int, tuple[int, int]] = {}
-    concurrent = 0
-    for operation in run.history:
-        if operation.f != "register":
-            continue
-        if operation.type == "invoke":
-            value = operation.value
-            row = (value["dek_id"], node16(value["full_node_id"]))
-            concurrent += row in open_rows.values()
-            open_rows[operation.process] = row
-        elif operation.type != "info":
-            open_rows.pop(operation.process, None)
-    return concurrent

@@ -1,4 +1,4 @@
-"""The lines that the registry has in a verdict, and the counts of replays and halts behind them.
+"""The lines that the registry has in a verdict, and its counts of replays and halts.
 
 `harness.checkers.reference.registry.checker` judges the events; nothing here does.
 """
@@ -7,8 +7,10 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final
 
+from cluster.reference.encryption.identity import node16
 from cluster.reference.machine.entries import OPCODE_REGISTRATION
 from cluster.trace import Applied, Halted
+from harness.checkers.checker import Run
 from harness.checkers.reference.registry.reference_model import HALT_KINDS
 from harness.checkers.traits import Tick
 
@@ -54,8 +56,14 @@ class ReplayCounts:
         )
         self._counted: set[tuple[str, int, int]] = set()
 
-    def add(self, event: Applied, *, follows_halt: bool, is_seen_by_disk: bool) -> None:
-        """Count a replayed entry. `follows_halt`: the replica's last process had come to a halt."""
+    def add(
+        self, event: Applied, *, follows_halt: bool, must_halt: bool, is_seen_by_disk: bool
+    ) -> None:
+        """Count a replayed entry.
+
+        `follows_halt`: the replica's last process had come to a halt. `must_halt`: it rightly halts
+        at this entry, for a poison or a failure of its store.
+        """
         entry = (event.node, event.group, event.index)
         if follows_halt and entry in self._counted:
             return
@@ -63,14 +71,14 @@ class ReplayCounts:
         is_registration = event.opcode == OPCODE_REGISTRATION
         self.facts["replayed_entries"] += 1
         self.facts["replayed_registrations"] += is_registration
-        if event.decision not in _NOOPS:
-            return
-        self.facts["replayed_noops"] += 1
-        if is_registration:
+        if event.decision in _NOOPS:
+            self.facts["replayed_noops"] += 1
+            if not is_seen_by_disk:
+                self.facts["noops_on_trust"] += 1
+        # A replay that went wrong was tested too, which matters if its cause is accepted.
+        if is_registration and 0 <= event.epoch_entry <= event.epoch_row and not must_halt:
             is_equal = event.epoch_entry == event.epoch_row
             self.facts["replayed_equal_epochs" if is_equal else "replayed_older_epochs"] += 1
-        if not is_seen_by_disk:
-            self.facts["noops_on_trust"] += 1
 
 
 def halt_facts(halts: Sequence[Halted], rollback: str) -> dict[str, Any]:
@@ -83,3 +91,22 @@ def halt_facts(halts: Sequence[Halted], rollback: str) -> dict[str, Any]:
         "rollback_replicas_again": sum(count > 1 for count in replicas.values()),
         "rollbacks_by_kind": {rollback: 1} if replicas else {},
     }
+
+
+def concurrent_registrations(run: Run) -> int:
+    """Return the number of ``register`` operations invoked while another one of the same row was
+    open.
+    """
+    open_rows: dict[int, tuple[int, int]] = {}
+    concurrent = 0
+    for operation in run.history:
+        if operation.f != "register":
+            continue
+        if operation.type == "invoke":
+            value = operation.value
+            row = (value["dek_id"], node16(value["full_node_id"]))
+            concurrent += row in open_rows.values()
+            open_rows[operation.process] = row
+        elif operation.type != "info":
+            open_rows.pop(operation.process, None)
+    return concurrent
