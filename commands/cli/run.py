@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
@@ -33,9 +33,8 @@ from commands.cli.output import finish, print_job_verdict, print_json, print_not
 from commands.cli.parameter_types import LIST
 from commands.cli.progress import progress
 from commands.cli.workload_list import WorkloadCommand
-from harness.checkers.checker import UNKNOWN, merge_valid
 from harness.errors import RunFailed, UserMistake
-from harness.records.job import main_part, store_job
+from harness.records.job import job_of, main_part, store_job
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store, open_run
@@ -122,9 +121,7 @@ def _run(request: Request) -> int:
     summaries = _in_each_world(scenarios, request)
     if request.accept and request.accept_all:
         print_notice(write_accepted(request.accept, summaries))
-    # After Ctrl-C, a part that never ran is no pass.
-    missing = [UNKNOWN] * (len(scenarios) - len(summaries))
-    valid = merge_valid([*(summary.valid for summary in summaries), *missing])
+    valid = job_of(summaries, [scenario.world for scenario in scenarios]).valid
     if request.json and len(scenarios) == 1:
         print_json(summaries[0])
     elif request.json:
@@ -168,10 +165,15 @@ def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]
     summaries: list[Summary] = []
     places = [request.subject.describe_nodes(scenario) for scenario in scenarios]
     is_job = len(scenarios) > 1
+
+    def keep_failure_latest() -> None:
+        if any(summary.valid is False for summary in summaries):
+            store_job(store, summaries, places)
+
     try:
         for number, scenario in enumerate(scenarios):
             try:
-                summary = _in_one_world(scenario, request, store, start_time)
+                summary = _in_one_world(scenario, request, store, start_time, keep_failure_latest)
             except RunFailed as failure:
                 if len(scenarios) == 1:
                     raise
@@ -189,6 +191,7 @@ def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]
             if len(summaries) < len(scenarios):
                 # If this process is killed now, the parts so far must not stand as a pass.
                 _store_job(store, summaries, places)
+                finish(summary, quiet=True)
     finally:
         page = _store_job(store, summaries, places) if is_job else ""
         _report(summaries, places, page, request)
@@ -228,9 +231,15 @@ def _report(summaries: list[Summary], places: list[str], page: str, request: Req
         print_job_verdict(summaries, places, page)
 
 
-def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time: str) -> Summary:
+def _in_one_world(
+    scenario: Scenario,
+    request: Request,
+    store: Store,
+    start_time: str,
+    on_begin: Callable[[], None],
+) -> Summary:
     """Run `scenario` and return its summary: one run, or many seeds in simulation if no seed was
-    given.
+    given. `on_begin` is called when one run has become ``latest``.
     """
     from commands.campaign.search.choices import MAIN_JOB_SEEDS, RUN_SEEDS, is_quick
     from commands.campaign.search.job import run_seeds
@@ -240,7 +249,9 @@ def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time
     quick = is_quick(request.subject, scenario)
     if not quick or request.seed is not None:
         with _showing_stages(what, QUICK_S if quick else 0.0, quiet=request.quiet):
-            return run_seed(scenario, store, start_time, request.reach, subject=request.subject)
+            return run_seed(
+                scenario, store, start_time, request.reach, on_begin, subject=request.subject
+            )
     seeds = RUN_SEEDS if request.workload else MAIN_JOB_SEEDS
     with progress(what, seeds, quiet=request.quiet, unit="seed") as bar:
         return run_seeds(

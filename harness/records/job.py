@@ -72,18 +72,20 @@ def main_part(summaries: Sequence[Summary]) -> Summary:
 
 def _part(summary: Summary | None, place: str) -> JobPart:
     if summary is None:
-        return JobPart(place=place, valid=UNKNOWN, reason="this part did not finish")
-    reason = "no checker gave a reason"
-    if summary.evidence:
+        return JobPart(place=place, valid=UNKNOWN, reason=f"the run of {place} did not finish")
+    valid, reason = summary.valid, "no checker gave a reason"
+    if valid is True and summary.interrupted:
+        valid, reason = UNKNOWN, f"the job was interrupted after {place}"
+    elif summary.evidence:
         found = Finding.of(summary.evidence[0])
         reason = ": ".join(filter(None, (found.meaning, summary_of(found))))
     return JobPart(
         place=place,
-        valid=summary.valid,
+        valid=valid,
         world=summary.world,
         run=Path(summary.run).name,
         other_runs=tuple(Path(run).name for run in summary.kept_runs[1:]),
-        reason="" if summary.valid is True else summary.get("failed", reason),
+        reason="" if valid is True else summary.get("failed", reason),
     )
 
 

@@ -24,13 +24,20 @@ pytestmark = pytest.mark.slow
 SHORT = ["--nodes", "3", "--time-limit", "1", "--nemesis", "none"]
 CHANGES = {
     "passes": {},
+    "passes so far": {},
     "fails": {"compat": "original"},
     "proves too little": {"stimuli": {"installs": 1000}},
 }
 
 
 @pytest.fixture
-def job(tmp_path, monkeypatch, capsys):
+def seen():
+    """What ``latest`` was at the end of each part's run."""
+    return []
+
+
+@pytest.fixture
+def job(seen, tmp_path, monkeypatch, capsys):
     """Run the main job with these ends of its parts; return exit code, text and JSON."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(run, "prepare_worlds", lambda *_, **__: None)
@@ -39,13 +46,16 @@ def job(tmp_path, monkeypatch, capsys):
     def run_job(*ends, words=()):
         left = [*ends]
 
-        def in_one_world(scenario, _request, store, start_time):
+        def in_one_world(scenario, _request, store, start_time, on_begin):
             end = left.pop(0)
             if callable(end):
                 end()
             options = {**scenario.options, "durability": "data"}
             simulated = replace(scenario, world="sim", options=options, **CHANGES[end])
-            return run_seed(simulated, store, start_time).replace(world=scenario.world)
+            summary = run_seed(simulated, store, start_time, on_begin=on_begin)
+            seen.append(reprise.load("store/latest"))
+            assert seen[-1].data  # read now, before the job is stored again
+            return summary.replace(world=scenario.world, interrupted=end == "passes so far")
 
         monkeypatch.setattr(run, "_in_one_world", in_one_world)
         code = main(["run", *SHORT, *words, "--json"])
@@ -78,6 +88,7 @@ def last_verdict(text):
         (["proves too little", "passes"], 2, "unknown"),
         (["passes", does_not_start], 255, "unknown"),
         (["passes", is_interrupted], 130, "unknown"),
+        (["passes", "passes so far"], 130, "unknown"),
         (["fails", is_interrupted], 130, "invalid"),
     ],
 )
@@ -100,15 +111,33 @@ def test_the_worst_part_decides_everywhere(job, ends, exit_code, word):
 
 def test_a_job_is_no_pass_before_its_last_part_has_ended(job):
     """That is what a kill of the command leaves."""
-    seen = []
+    verdicts = []
 
     def look():
-        seen.append(reprise.load("store/latest").valid)
+        verdicts.append(reprise.load("store/latest").valid)
+        assert Path("store/latest/report.html").exists()
         raise KeyboardInterrupt
 
     job("passes", look)
 
-    assert seen == ["unknown"]
+    assert verdicts == ["unknown"]
+
+
+def test_a_later_part_does_not_take_latest_from_a_failure(job, seen):
+    """The command may be killed before it can put that right."""
+    job("fails", "passes")
+
+    assert [latest.valid for latest in seen] == [False, False]
+
+
+def test_the_job_passes_once_its_bug_is_accepted(job):
+    """The replay of an older epoch was tested, although it went wrong."""
+    words = ["--accept", "known.txt", "--accept-all", "-o", "put_percent=100"]
+
+    code, text, _ = job("fails", "fails", words=words)
+
+    assert code == 0, text
+    assert "✓ replays" not in text
 
 
 @pytest.mark.parametrize(
@@ -126,6 +155,7 @@ def test_the_broken_guarantee_has_a_cross_and_no_tick(job, ends, words):
     page = Path("store/latest/summary.html").read_text()
     assert re.findall(r"(.) replays of an older", last_verdict(text)) == ["✗"]
     assert re.findall(r"(.)</span><b>replays of an older", page) == ["✗"]
+    assert "✓ nodes were killed" in last_verdict(text)
     assert "✓ synced writes survived" in last_verdict(text)
     assert "reprise replay registry/" in page
     assert "reprise shrink registry/" in page

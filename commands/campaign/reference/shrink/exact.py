@@ -98,8 +98,9 @@ def shrink(
         progress=lambda tried: progress(tried, size_words(failing[-1].size if failing else size)),
     )
     failing: list[RecordedSchedule] = []
+    reduce = partial(_reduce, schedule, clue, candidates, failing.append, plan.scenario.world)
     with closing(answers), closing(candidates):
-        ended = how_it_ends(partial(_reduce, schedule, clue, candidates, failing.append), failing)
+        ended = how_it_ends(reduce, failing)
     schedule = closed([schedule, *failing], cause, seeded=seeded)
     finished = simulate(scenario_of(schedule))
     interrupted = ended == "interrupted"
@@ -136,11 +137,18 @@ def _reduce(
     clue: Clue,
     candidates: Candidates,
     on_failing: Callable[[RecordedSchedule], None],
+    world: str,
 ) -> None:
     """Reduce `schedule`; call `on_failing` with every schedule that fails alike. Raises
-    CannotShrink if there is none.
+    CannotShrink if there is none. `world` is that of the recorded run.
     """
     failing = candidates.first(with_seeds(schedule, FIRST_SEEDS))
+    if failing is None and world != "sim":
+        raise CannotShrink(
+            f"the run does not fail alike in any of {FIRST_SEEDS} simulated seeds: "
+            "its failure needs real nodes or their timing; "
+            "repeat it with reprise run --scenario and its scenario.toml"
+        )
     if failing is None:
         raise CannotShrink(
             "with its schedule written down, "
