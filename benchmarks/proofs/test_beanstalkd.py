@@ -8,7 +8,7 @@ from page_commands import ROOT
 
 import reprise
 
-pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.lengthy, pytest.mark.long("systems")]
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.long("systems")]
 
 EXAMPLE = ROOT / "examples/applications/beanstalkd"
 UNLINK_AFTER_FSYNC = """

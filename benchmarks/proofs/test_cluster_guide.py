@@ -13,7 +13,7 @@ from pathlib import Path
 import page_commands
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.lengthy, pytest.mark.long("pages")]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("pages")]
 
 ROOT = Path(__file__).parents[2]
 GUIDE = ROOT / "docs" / "work-on-the-cluster.md"

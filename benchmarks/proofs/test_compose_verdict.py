@@ -35,7 +35,6 @@ from commands.campaign.control.image import control_base
 pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,
-    pytest.mark.lengthy,
     pytest.mark.timeout(1800),  # the first test builds four images
     pytest.mark.long("installations"),
 ]

@@ -37,7 +37,6 @@ from tests.real.test_tutorial import BLOCK, TUTORIAL, write
 pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,
-    pytest.mark.lengthy,
     pytest.mark.long("installations"),
 ]
 
@@ -190,7 +189,6 @@ def test_only_containers_need_an_engine_that_shares_mounts(project: Project) -> 
     assert re.search("is not a shared mount.*--world local, which works here", refusal)
 
 
-@pytest.mark.unpinned
 def test_a_wheel_without_extras_is_enough(project: Project) -> None:
     """Outside there is no library for Docker, and the engine does not see the installation."""
     with tempfile.TemporaryDirectory() as folder:

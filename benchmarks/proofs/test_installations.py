@@ -25,7 +25,6 @@ from tests.real.test_tutorial import BLOCK, TUTORIAL, write
 pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,
-    pytest.mark.unpinned,
     pytest.mark.long("installations"),
 ]
 

@@ -11,7 +11,6 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.timeout(420),
     pytest.mark.long("systems"),
-    pytest.mark.lengthy,
 ]
 
 KNOWN = Path(__file__).parents[2] / "examples" / "systems" / "known-weaknesses.txt"

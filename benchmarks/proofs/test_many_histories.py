@@ -10,7 +10,7 @@ from tests.property.checkers import test_transactions_cycles as cycles
 from tests.property.checkers import test_transactions_weak as weak
 from tests.property.checkers import test_version_witness as witness
 
-pytestmark = [pytest.mark.long("seeds"), pytest.mark.lengthy]
+pytestmark = [pytest.mark.long("seeds")]
 
 
 @settings(max_examples=5_000)

@@ -58,7 +58,7 @@ from tests.unit.systems.test_promise_model import (
     test_a_users_register_agrees_with_the_shipped_checker,
 )
 
-pytestmark = [pytest.mark.long("seeds"), pytest.mark.lengthy]
+pytestmark = [pytest.mark.long("seeds")]
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ import pytest
 
 import reprise
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems"), pytest.mark.lengthy]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
 
 JUDGED_RUNS = 8
 TORN_PAGE = "Assertion failure: buf0dblwr.cc"

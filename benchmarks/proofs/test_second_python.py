@@ -26,7 +26,6 @@ def run_tests(*arguments: str) -> str:
     return done.stdout.splitlines()[-1]
 
 
-@pytest.mark.lengthy
 def test_the_quick_tests_pass() -> None:
     """They use no function that only one of the Pythons has."""
     run_tests("-m", "not slow and not real")

@@ -14,7 +14,7 @@ import reprise
 from commands.campaign.project.systems import load_system
 from tests.real.test_every_shipped_system import LOSING, SYSTEMS
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems"), pytest.mark.lengthy]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
 
 STARTED = {"kind": "after", "f": "start", "type": "info", "nth": 2, "delay_s": 0.3}
 CRASHES = [

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.timeout(2400), pytest.mark.lengthy]
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.timeout(2400)]
 
 PROGRAMS = Path(__file__).parents[2] / "tests" / "support" / "programs"
 FILES = ("tally.c", "tally.py", "cut_log.py")

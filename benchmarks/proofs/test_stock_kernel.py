@@ -19,7 +19,6 @@ import pytest
 pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,
-    pytest.mark.lengthy,
     pytest.mark.long("installations"),
     pytest.mark.timeout(7200),
 ]

@@ -23,19 +23,21 @@ _ROOT = Path(__file__).resolve().parents[2]
     example="test --quick",
 )
 @click.option("--quick", is_flag=True, help="Skip tests that are slow or start real processes.")
-@click.option("--long", is_flag=True, help="Run or resume the long tier in place of the gate.")
+@click.option("--long", is_flag=True, help="Run the long tier in place of the gate.")
 @click.option(
     "--part", "parts", multiple=True, metavar="NAME", help="With --long: run only this part."
 )
-@click.option(
-    "--keep-passes", is_flag=True, help="With --long: resume although the code has changed."
-)
+# Earlier releases offered these two, so they are accepted.
+@click.option("--keep-passes", is_flag=True, hidden=True)
+@click.option("--share", hidden=True)
 @click.argument("pytest_arguments", nargs=-1, type=click.UNPROCESSED)
 def command(
+    *,
     quick: bool,
     long: bool,
     parts: tuple[str, ...],
     keep_passes: bool,
+    share: str | None,
     pytest_arguments: tuple[str, ...],
 ) -> int:
     """Run the project's own tests. Further arguments are passed to pytest.
@@ -49,10 +51,14 @@ def command(
         raise UserMistake("the tests are in the source checkout, not in the installed package")
     if importlib.util.find_spec("pytest") is None:
         raise UserMistake("pytest is missing; ./reprise test installs it")
+    if keep_passes or share:
+        click.echo(
+            "reprise: --keep-passes and --share have no effect; choose tests with --lf or --part",
+            err=True,
+        )
     selection = ["-m", "not slow and not real"] if quick else []
     tier = ["--long"] if long else []
     tier += [f"--part={part}" for part in parts]
-    tier += ["--keep-passes"] if keep_passes else []
     count = (os.cpu_count() or 1) + (0 if quick else 2)  # tests of real processes mostly wait
     workers = [] if {"-n", "--pdb", "-s"} & set(pytest_arguments) else ["-n", str(count)]
     pytest = [sys.executable, "-m", "pytest", *workers, *tier, *selection, *pytest_arguments]

@@ -136,7 +136,6 @@ def test_a_seeded_bug_is_found_by_a_seed_that_passes_without_it(bug_id):
 
 @pytest.mark.slow
 @pytest.mark.long("bugs")
-@pytest.mark.lengthy
 @pytest.mark.parametrize("bug_id", LONG)
 def test_a_seeded_bug_that_needs_many_seeds_is_found(bug_id):
     """Within its budget, by a seed that passes without it."""

@@ -160,7 +160,6 @@ def test_a_night_uses_the_workers_and_is_refused_by_other_code(
 
 
 @pytest.mark.long("variants")
-@pytest.mark.lengthy
 def test_a_killed_worker_loses_no_seed_and_other_code_gets_none(
     tmp_path: Path, machines: Machines
 ) -> None:

@@ -74,7 +74,6 @@ def wait_until(happened: Callable[[], bool], what: str) -> None:
 
 
 @pytest.mark.long("proofs")
-@pytest.mark.lengthy
 def test_a_night_killed_twice_and_interrupted_once_goes_on_where_it_stopped(tmp_path: Path) -> None:
     """Seeds and runs that were done are not done again; the index names the one entry that was made
     to fail.

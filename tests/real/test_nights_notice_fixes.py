@@ -16,7 +16,6 @@ pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,
     pytest.mark.long("proofs"),
-    pytest.mark.lengthy,
     pytest.mark.timeout(900),
 ]
 

@@ -9,7 +9,7 @@ from real_examples import run_scenario
 from harness.scenario import Scenario
 from reports.services import limit_phrases
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.lengthy, pytest.mark.long("bugs")]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("bugs")]
 
 LOST_NODE = [
     {"f": f, "targets": ["n2"], "value": value, "when": {"kind": "at", "time_s": 4.0}}

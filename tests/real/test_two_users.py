@@ -110,7 +110,6 @@ def users(require) -> Iterator[tuple[User, User]]:
 
 
 @pytest.mark.long("proofs")
-@pytest.mark.lengthy
 def test_a_colleague_replays_reads_and_mends_the_failure_of_a_night(users) -> None:
     """B's test goes from red to green, while A's program still has the bug."""
     a, b = users

@@ -5,35 +5,23 @@ A test is long if it lies in `PROOFS`, or has the mark ``long("PART")``. With
 gate. CONTRIBUTING.md says how to run each tier.
 """
 
-import hashlib
-import time
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path
 
 import pytest
-from resuming import Resuming, deselect
-from scheduling import scope_of
 
 PARTS = ("bugs", "seeds", "systems", "variants", "pages", "python", "installations", "proofs")
 PROOFS = "benchmarks/proofs"
-SHARE_S = 10.0
-"""No test of a share begins later."""
-_IN_NO_SHARE = ("lengthy", "unpinned")
-_BUILD_IMAGES = ("containers", "hosts")
-"""The first test of these groups would spend the whole time of a share on its images."""
-_BEGAN_S = pytest.StashKey[float]()
 _NOTES = pytest.StashKey[list[str]]()
 """Lines for the summary that say which tests were left out."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     add = parser.getgroup("the long tier").addoption
-    add("--long", action="store_true", help="Run the long tests that have not passed on this code.")
+    add("--long", action="store_true", help="Run the long tier in place of the gate.")
     add("--part", action="append", choices=PARTS, help="Run only this part; may be repeated.")
-    add("--keep-passes", action="store_true", help="Also leave out what passed on other code.")
-    add("--share", metavar="WORD", help="Run a few long tests, which the word chooses.")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -44,10 +32,8 @@ def pytest_configure(config: pytest.Config) -> None:
     if options.long:
         if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
             config.args.append(PROOFS)
-        if not options.share:
-            config.pluginmanager.register(Resuming(config, notes))
-    elif options.part or options.keep_passes or options.share:
-        raise pytest.UsageError("--part, --keep-passes and --share need --long")
+    elif options.part:
+        raise pytest.UsageError("--part needs --long")
 
 
 @cache
@@ -101,32 +87,28 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """Keep the tests of one tier."""
     if config.option.long:
         parts = config.option.part or PARTS
-        deselect(config, items, lambda item: _part_of(item) not in parts)
-    yield  # to -k and -m, which the counts must heed, and to pytest's order by fixtures
+        _deselect(config, items, lambda item: _part_of(item) not in parts)
+    yield  # to -k and -m, which the counts must heed
     if not config.option.long:
         _keep_gate_and_named_tests(config, items)
-    elif word := config.option.share:
-        deselect(config, items, _is_in_no_share)
-        items.sort(key=lambda item: hashlib.sha256(f"{word} {item.nodeid}".encode()).digest())
 
 
-def _is_in_no_share(item: pytest.Item) -> bool:
-    return any(map(item.get_closest_marker, _IN_NO_SHARE)) or scope_of(item.nodeid) in _BUILD_IMAGES
+def _deselect(
+    config: pytest.Config, items: list[pytest.Item], is_unwanted: Callable[[pytest.Item], bool]
+) -> set[pytest.Item]:
+    """Remove the unwanted tests from `items`, and return them."""
+    unwanted = set(filter(is_unwanted, items))
+    items[:] = [item for item in items if item not in unwanted]
+    config.hook.pytest_deselected(items=list(unwanted))
+    return unwanted
 
 
 def _keep_gate_and_named_tests(config: pytest.Config, items: list[pytest.Item]) -> None:
     def is_named(item: pytest.Item) -> bool:
         return _is_proof(item) or item.session.isinitpath(item.path)
 
-    if long := deselect(config, items, lambda item: bool(_part_of(item)) and not is_named(item)):
+    if long := _deselect(config, items, lambda item: bool(_part_of(item)) and not is_named(item)):
         config.stash[_NOTES].append(f"left out: {len(long)} of the long tier, which --long runs")
-
-
-def pytest_runtest_protocol(item: pytest.Item) -> bool | None:
-    """Leave a test out when the time of the share is over."""
-    began_s = item.config.stash.setdefault(_BEGAN_S, time.monotonic())
-    is_over = item.config.option.share and time.monotonic() > began_s + SHARE_S
-    return True if is_over else None
 
 
 @pytest.hookimpl(optionalhook=True)

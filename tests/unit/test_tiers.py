@@ -1,8 +1,7 @@
-"""The gate and the long tier, and how the long tier resumes: pytest runs in a small project."""
+"""The gate and the long tier: pytest runs in a small project."""
 
 import os
 import runpy
-import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -18,25 +17,15 @@ SETTINGS = """
 [pytest]
 addopts = -q -p tiers
 testpaths = tests
-markers =
-    long
-    lengthy
-    unpinned
+markers = long
 """
 CONFTEST = """
-import os, pathlib, pytest, signal, tiers
-
-def act(moment):
-    exec(compile(os.environ.get(moment, ""), moment, "exec"))
+import pytest
 
 @pytest.fixture(autouse=True)
-def note_and_act(request):
-    name = request.node.name.removeprefix("test_")
-    with open("ran", "a") as file:
-        print(name, file=file)
-    act(f"before_{name}")
-    yield
-    act(f"after_{name}")
+def note(request):
+    with open(request.config.rootpath / "ran", "a") as file:
+        print(request.node.name.removeprefix("test_"), file=file)
 """
 TESTS = """
 import os, pytest
@@ -53,10 +42,8 @@ def test_bug(): assert "fail" not in os.environ
 PROOFS = """
 import pytest
 
-@pytest.mark.unpinned
 def test_newest(): pass
 
-@pytest.mark.lengthy
 def test_proof(): pass
 """
 GATE = {"plain", "case[1]"}
@@ -65,17 +52,16 @@ WORKERS = "-p xdist.plugin -n 2"
 
 
 class Project:
-    """A repository with both tiers, and the `output` of its last run of pytest."""
+    """A project with both tiers, and the `output` of its last run of pytest."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
+        self.program = ["pytest"]
         self.output = ""
         self.write("pytest.ini", SETTINGS)
         self.write("conftest.py", CONFTEST)
-        self.write(".gitignore", "ran\n__pycache__\n")
         self.write("tests/test_some.py", TESTS)
         self.write("benchmarks/proofs/test_more.py", PROOFS)
-        subprocess.run(["git", "init", "-q"], cwd=folder, check=True)
 
     def write(self, name: str, text: str) -> None:
         """Make or replace a file."""
@@ -87,11 +73,11 @@ class Project:
         self.write("ran", "")
         variables |= {
             "PATH": os.environ["PATH"],
-            "PYTHONPATH": str(ROOT / "tests" / "support"),
+            "PYTHONPATH": f"{ROOT}:{ROOT}/tests/support",
             "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
             "TMPDIR": str(self.folder.parent),
         }
-        command = [sys.executable, "-m", "pytest", *arguments.split()]
+        command = [sys.executable, "-m", *self.program, *arguments.split()]
         done = subprocess.run(
             command, cwd=self.folder, env=variables, capture_output=True, text=True, check=False
         )
@@ -107,11 +93,11 @@ def project(tmp_path: Path) -> Project:
 
 
 def test_each_test_is_in_one_tier_and_one_part(project):
-    """The gate says what it leaves out, and a part counts for the whole long tier."""
+    """The gate says what it leaves out."""
     assert project.run() == GATE
     assert "left out: 2 of the long tier" in project.output
     assert project.run("--long --part bugs") == {"bug"}
-    assert project.run("--long") == LONG - {"bug"}
+    assert project.run("--long") == LONG
 
 
 def test_what_is_named_runs_whatever_its_tier(project):
@@ -132,55 +118,21 @@ def test_a_mark_with_an_unknown_part_or_case_is_an_error(project, right, wrong, 
     assert message in project.output
 
 
-def test_only_tests_that_passed_are_left_out_next_time(project):
-    """A failure, a skip and an error in the teardown are no passes, also in workers."""
-    mishaps = {"fail": "", "before_newest": "pytest.skip()", "after_proof": "1 / 0"}
-
-    assert project.run(f"--long {WORKERS}", exit_code=1, **mishaps) == LONG
-    assert project.run("--long") == LONG - {"case[2]"}
-    assert project.run(f"--long {WORKERS}") == set()
-    assert "left out: 4 that passed on this code" in project.output
-    assert project.run("--long -k nothing", exit_code=5) == set()
-    assert project.run("--long --cache-clear") == LONG
+def test_the_long_tier_runs_whole_unless_only_its_failures_are_asked_for(project):
+    """That holds in workers too."""
+    assert project.run(f"--long {WORKERS}", exit_code=1, fail="") == LONG
+    assert project.run(f"--long --lf {WORKERS}") == {"bug"}
+    assert project.run("--long") == LONG
 
 
-@pytest.mark.parametrize(("number", "exit_code"), [(signal.SIGINT, 2), (signal.SIGKILL, -9)])
-def test_a_stopped_run_goes_on_with_the_test_that_was_running(project, number, exit_code):
-    """A record that was cut short does no harm."""
-    project.run("--long", exit_code, before_newest=f"signal.raise_signal({number})")
-    project.write(".pytest_cache/d/long-tier/torn", '["tests/')
+def test_the_command_runs_a_part_and_accepts_the_options_of_earlier_releases(project):
+    """Its exit code is that of pytest."""
+    project.program = ["commands.cli", "test"]
+    arguments = f"--long --part bugs -p xdist.plugin -n 0 {project.folder}"
 
-    assert project.run("--long") == {"newest", "proof"}
-
-
-def test_passes_of_other_code_count_only_on_request(project):
-    """The output says so, and they do not become passes of this code."""
-    project.run("--long", exit_code=1, fail="")
-    project.write("mended.py", "")
-
-    assert project.run("--long --keep-passes") == {"bug"}
-    assert "left out: 3 that passed on OTHER code" in project.output
-    assert project.run("--long", exit_code=1, after_proof="1 / 0") == LONG - {"bug"}
-    assert project.run("--long --keep-passes") == {"proof"}
-
-
-def test_a_pass_after_an_edit_during_the_run_is_one_of_other_code(project):
-    """It does not count when the edit is undone."""
-    project.write("product.py", "old")
-    project.run("--long", before_proof="pathlib.Path('product.py').write_text('new')")
-    project.write("product.py", "old")
-
-    assert project.run("--long") == {"proof"}
-
-
-def test_a_share_has_short_pinned_tests_and_ends_with_its_time(project):
-    """It takes no notice of earlier passes."""
-    time_is_over = {"after_bug": "tiers.SHARE_S = 0", "after_case[2]": "tiers.SHARE_S = 0"}
-    project.write("benchmarks/proofs/test_over_ssh.py", "def test_that_builds_an_image(): pass")
-    project.run("--long")
-
-    assert project.run("--long --share a", exit_code=1, fail="") == {"case[2]", "bug"}
-    assert len(project.run("--long --share a", **time_is_over)) == 1
+    assert project.run(arguments, exit_code=1, fail="") == {"bug"}
+    assert project.run(f"{arguments} --keep-passes --share a") == {"bug"}
+    assert "have no effect" in project.output
 
 
 def test_the_tests_of_verdicts_and_of_earlier_releases_are_in_the_gate():

@@ -129,7 +129,6 @@ def test_counterexamples_of_searches_have_no_order(model):
         "mutex-breadths1",
     ],
 )
-@pytest.mark.lengthy
 @pytest.mark.slow
 @pytest.mark.parametrize("breadths", [BREADTHS, (JitSettings(1, 4),)])
 @pytest.mark.parametrize("model", ["register", "cas-register", "mutex"])
