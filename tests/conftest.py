@@ -101,6 +101,7 @@ def _compose(*, is_first: bool) -> Callable[[], str | None]:
 
 NEEDS: dict[str, Callable[[], str | None]] = {
     "antithesis": _exists(f"{os.environ.get('TMPDIR', '/tmp')}/reprise-test-libraries/antithesis"),
+    "beanstalkd": _program("beanstalkd"),
     "chromium": _program("chromium"),
     "compose": _program("docker-compose"),
     "compose 1": _compose(is_first=True),
@@ -148,7 +149,7 @@ def require() -> Callable[[str, str], str]:
 @pytest.fixture(scope="session")
 def thorough() -> bool:
     """Whether a test takes many seeds in place of a few: it does in
-    ``benchmarks/proofs/test_many_seeds.py``.
+    ``tests/power/test_many_seeds.py``.
     """
     return False
 

@@ -44,12 +44,3 @@ def test_scripts_are_well_formed(script: str) -> None:
     )
 
     assert (found.returncode, found.stderr) == (0, "")
-
-
-@pytest.mark.slow
-def test_the_long_proofs_can_be_collected() -> None:
-    """They run on demand only, so nothing else would notice a broken import."""
-    words = [sys.executable, "-m", "pytest", "--collect-only", "benchmarks/proofs"]
-    found = subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=False)
-
-    assert found.returncode == 0, found.stdout + found.stderr

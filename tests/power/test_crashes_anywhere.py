@@ -87,7 +87,7 @@ def crash(
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registry", "register", "set"])
 def test_a_few_deaths_at_any_operation_lose_nothing(workload, monkeypatch):
-    """One seed of each workload, of the sixty in ``benchmarks/proofs``."""
+    """One seed of each workload, of the sixty in ``test_many_seeds.py``."""
     results, deaths = crash(workload, 1, monkeypatch)
 
     assert results["valid"] is True, results["evidence"][:2]

@@ -1,6 +1,6 @@
 """Every system that ships serves clients, and serves them again after a node has crashed.
 
-benchmarks/proofs has each with its usual number of nodes, and a second crash during the recovery.
+The long tier has each with its usual number of nodes, and a second crash during the recovery.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Example scenarios on real processes: the same files, crash points and verdicts as in simulation.
 
-The other examples and modes, and all of them in containers, are in benchmarks/proofs.
+The other examples and modes, and all of them in containers, are in test_examples_on_real_nodes.py.
 """
 
 import pytest

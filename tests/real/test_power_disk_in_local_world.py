@@ -173,7 +173,7 @@ def test_a_node_whose_disk_is_too_small_ends_and_comes_back_with_more_space(tmp_
 
 @pytest.mark.long("variants")
 def test_the_disk_holds_what_its_ledger_says(tmp_path):
-    """The power goes at a sample of the crash points; benchmarks/proofs has all of them."""
+    """The power goes at a sample of the crash points; the long tier has all of them."""
     options = MountedLab.options
     world = LocalWorld(CONFIG.peers, directory=tmp_path / "run", config=CONFIG, options=options)
     cut_power_at(world, POINTS[1::5])

@@ -1,6 +1,6 @@
 """A search accounts for every run that it began, seen only through its command line.
 
-Programs that must be waited for are in benchmarks/proofs/test_stuck_programs.py.
+Programs that must be waited for are in tests/real/test_stuck_programs.py.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The commands on the pages of the documentation, and what runs each of them.
 
 `tests/test_docs.py` fails if nothing runs one. Most are run by
-`benchmarks/proofs/test_page_commands.py`, in a project with the files in `PROJECT`.
+`tests/real/test_page_commands.py`, in a project with the files in `PROJECT`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from commands.cli.error_handling import COMMANDS
 
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
-PROOF = "benchmarks/proofs/test_page_commands.py"
+PROOF = "tests/real/test_page_commands.py"
 MARK = "not run in CI:"
 PROJECT = (
     *("mydb.py", "mydb.toml", "ids.py", "db"),
@@ -25,10 +25,10 @@ PROJECT = (
 """The files that the proof provides, beside `examples`, RUN and ``store/latest``."""
 
 RUN_BY = {
-    r"reprise control ": "benchmarks/proofs/test_control_container.py",
+    r"reprise control ": "tests/real/test_control_container.py",
     r"^(\./)?reprise run$": "tests/real/test_readme.py",
-    r" --system \./compose\.yaml": "benchmarks/proofs/test_compose_examples.py",
-    r"^docker compose run ": "benchmarks/proofs/test_compose_verdict.py",
+    r" --system \./compose\.yaml": "tests/real/test_compose_examples.py",
+    r"^docker compose run ": "tests/real/test_compose_verdict.py",
     r"^docker[ -]compose ": "tests/real/test_docker_compose.py",
     r"reprise keys protect |^vault |^export VAULT": "tests/real/test_vault.py",
     r"reprise keys |\.start_node |node\.key$": "tests/real/test_data_keys_on_processes.py",
@@ -43,7 +43,7 @@ RUN_BY = {
     r"reprise fetch|-m pip install PACKAGE": "tests/real/test_entry_script.py",
     r"reprise test": ".ci/run",
     r"^git clone |^cd reprise$": "benchmarks/first_start.py",
-    r"^pip install 'reprise-harness": "benchmarks/proofs/test_install_with_pip.py",
+    r"^pip install 'reprise-harness": "tests/real/test_install_with_pip.py",
 }
 """Commands that need more than a folder, and the test that runs them with hosts and paths of its
 own.
@@ -129,7 +129,7 @@ def runner_of(page: Path, command: Command) -> str:
     if command.is_marked:
         return MARK
     if page.name == "work-on-the-cluster.md":
-        return "benchmarks/proofs/test_cluster_guide.py"
+        return "tests/real/test_cluster_guide.py"
     if page.name == "test-your-database.md":
         return "tests/real/test_tutorial.py"
     if benchmark := _BENCHMARK.match(command.text):

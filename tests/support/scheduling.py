@@ -6,9 +6,9 @@ from collections.abc import Collection
 from xdist.scheduler import LoadFileScheduling
 
 GROUPS = {
-    "containers": r"(real|contract|proofs)/.*(docker|container|killed_harness\.py)",
-    "hosts": r"(real|contract|proofs)/.*ssh",
-    "loop disks": r"real/test_(power_disk_(and_kernel|beside_ext4)|cuts_of_ext4)|proofs/.*ext4",
+    "containers": r"(real|contract)/.*(docker|container|killed_harness\.py)",
+    "hosts": r"(real|contract)/.*ssh",
+    "loop disks": r"test_(power_disk_(and_kernel|beside_ext4)|cuts_of_ext4|many_seeds.*ext4)",
     "clean seeds": r"test_many_seeds\.py::test_(every_clean_seed|most_seeds|every_crash_point)",
 }
 """Group -> pattern of the ids of its tests.
@@ -17,21 +17,17 @@ Each start of a container or loop disk removes those of killed runs, which other
 count. The hosts of the world `ssh` are started once in each worker that needs them, and so are the
 runs of the clean seeds.
 """
-SPREAD = r"proofs/test_(many_seeds|known_weaknesses|page_commands|interrupts)\.py"
+SPREAD = r"/test_(many_seeds|page_commands|interrupts)\.py"
 """Files that are too long for one worker, and whose tests share nothing outside the groups."""
 FIRST = (
     "containers",
-    "benchmarks/proofs/test_installations.py",
-    "benchmarks/proofs/test_six_nights.py",
+    "tests/real/test_installations.py",
     "hosts",
-    "benchmarks/proofs/test_known_weaknesses.py",
-    "benchmarks/proofs/test_shipped_systems_crash_twice.py",
-    "benchmarks/proofs/test_small_reproducer.py",
-    "benchmarks/proofs/test_mysql_settings.py",
-    "benchmarks/proofs/test_stuck_programs.py",
-    "clean seeds",
-    "benchmarks/proofs/test_many_seeds.py",
     "tests/real/test_every_shipped_system.py",
+    "tests/real/test_mysql_settings.py",
+    "tests/real/test_stuck_programs.py",
+    "clean seeds",
+    "tests/power/test_many_seeds.py",
     "tests/real/test_bisect.py",
     "tests/real/test_readme.py",
     "tests/real/test_many_machines.py",
@@ -43,7 +39,7 @@ FIRST = (
     "tests/power/test_disk_images.py",
 )
 """The groups and files that take longest: the suite would wait for one that starts late."""
-REAL = re.compile(r"containers|hosts|loop disks|tests/real/|benchmarks/proofs/(?!test_many_)")
+REAL = re.compile(r"containers|hosts|loop disks|tests/real/")
 """How the names of the groups and files begin that mostly wait for processes. Others compute."""
 
 

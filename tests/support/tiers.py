@@ -1,8 +1,8 @@
 """The pytest plug-in that divides the tests into the gate and the long tier.
 
-A test is long if it lies in `PROOFS`, or has the mark ``long("PART")``. With
-``long("PART", gate=["ID"])`` the cases with these ids stay in the gate. Every other test is in the
-gate. CONTRIBUTING.md says how to run each tier.
+A test is long if it has the mark ``long("PART")``. With ``long("PART", gate=["ID"])`` the cases
+with these ids stay in the gate. Every other test is in the gate. CONTRIBUTING.md says how to run
+each tier.
 """
 
 from collections.abc import Callable, Generator
@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 
 PARTS = ("bugs", "seeds", "systems", "variants", "pages", "python", "installations", "proofs")
-PROOFS = "benchmarks/proofs"
 _NOTES = pytest.StashKey[list[str]]()
 """Lines for the summary that say which tests were left out."""
 
@@ -29,21 +28,14 @@ def pytest_configure(config: pytest.Config) -> None:
     notes = config.stash[_NOTES] = []
     if hasattr(config, "workeroutput"):  # under xdist only the workers collect
         config.workeroutput["notes"] = notes
-    if options.long:
-        if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
-            config.args.append(PROOFS)
-    elif options.part:
+    if options.part and not options.long:
         raise pytest.UsageError("--part needs --long")
 
 
 @cache
-def has_long_tests(file: Path, root: Path) -> bool:
-    """Tell from the place and the text of a file, which is faster than importing it."""
-    return file.is_relative_to(root / PROOFS) or b"mark.long(" in file.read_bytes()
-
-
-def _is_proof(item: pytest.Item) -> bool:
-    return item.nodeid.startswith(PROOFS)
+def has_long_tests(file: Path) -> bool:
+    """Tell from the text of a file, which is faster than importing it."""
+    return b"mark.long(" in file.read_bytes()
 
 
 def _is_case(item: pytest.Item, pattern: str) -> bool:
@@ -52,12 +44,9 @@ def _is_case(item: pytest.Item, pattern: str) -> bool:
 
 def _part_of(item: pytest.Item) -> str | None:
     """Return the part of a long test, and None for a test of the gate."""
-    if _is_proof(item):
-        # Only the mark of the file counts: a test that it imports may have another.
-        mark = item.parent.get_closest_marker("long")
-        return mark.args[0] if mark else "proofs"
-    mark = item.get_closest_marker("long")
-    if mark is None or not has_long_tests(item.path, item.config.rootpath):
+    # The mark of the file comes first: a test that it imports may have another.
+    mark = item.parent.get_closest_marker("long") or item.get_closest_marker("long")
+    if mark is None or not has_long_tests(item.path):
         return None
     is_in_gate = any(_is_case(item, pattern) for pattern in mark.kwargs.get("gate", ()))
     return None if is_in_gate else mark.args[0]
@@ -65,7 +54,7 @@ def _part_of(item: pytest.Item) -> str | None:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     if config.option.long and collection_path.match("test_*.py"):
-        return None if has_long_tests(collection_path, config.rootpath) else True
+        return None if has_long_tests(collection_path) else True
     return None
 
 
@@ -105,7 +94,7 @@ def _deselect(
 
 def _keep_gate_and_named_tests(config: pytest.Config, items: list[pytest.Item]) -> None:
     def is_named(item: pytest.Item) -> bool:
-        return _is_proof(item) or item.session.isinitpath(item.path)
+        return item.session.isinitpath(item.path)
 
     if long := _deselect(config, items, lambda item: bool(_part_of(item)) and not is_named(item)):
         config.stash[_NOTES].append(f"left out: {len(long)} of the long tier, which --long runs")

@@ -24,10 +24,10 @@ def test_a_worker_takes_the_other_kind_when_its_own_is_done() -> None:
 
 def test_the_tests_of_a_very_long_file_are_spread_and_start_early():
     """Those that share runs or containers stay together."""
-    seeds = "benchmarks/proofs/test_many_seeds.py::test_"
+    seeds = "tests/power/test_many_seeds.py::test_"
 
     assert scope_of(f"{UNIT}::test_a") == scope_of(f"{UNIT}::test_b")
     assert scope_of(f"{seeds}a") != scope_of(f"{seeds}b")
     assert scope_of(f"{seeds}every_clean_seed") == scope_of(f"{seeds}every_crash_point")
-    assert scope_of("benchmarks/proofs/test_interrupts.py::test_a[docker]") == "containers"
+    assert scope_of("tests/real/test_interrupts.py::test_a[docker]") == "containers"
     assert next_scope([UNIT, f"{seeds}a"], running=[]) == f"{seeds}a"

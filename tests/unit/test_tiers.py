@@ -39,15 +39,17 @@ def test_case(number): pass
 @pytest.mark.long("bugs")
 def test_bug(): assert "fail" not in os.environ
 """
-PROOFS = """
+LONG_FILE = """
 import pytest
 
-def test_newest(): pass
+pytestmark = pytest.mark.long("seeds")
 
-def test_proof(): pass
+@pytest.mark.long("bugs", gate=["1"])
+@pytest.mark.parametrize("number", [1])
+def test_imported(number): pass
 """
 GATE = {"plain", "case[1]"}
-LONG = {"case[2]", "bug", "newest", "proof"}
+LONG = {"case[2]", "bug", "imported[1]"}
 WORKERS = "-p xdist.plugin -n 2"
 
 
@@ -61,7 +63,7 @@ class Project:
         self.write("pytest.ini", SETTINGS)
         self.write("conftest.py", CONFTEST)
         self.write("tests/test_some.py", TESTS)
-        self.write("benchmarks/proofs/test_more.py", PROOFS)
+        self.write("tests/test_more.py", LONG_FILE)
 
     def write(self, name: str, text: str) -> None:
         """Make or replace a file."""
@@ -95,15 +97,15 @@ def project(tmp_path: Path) -> Project:
 def test_each_test_is_in_one_tier_and_one_part(project):
     """The gate says what it leaves out."""
     assert project.run() == GATE
-    assert "left out: 2 of the long tier" in project.output
+    assert "left out: 3 of the long tier" in project.output
     assert project.run("--long --part bugs") == {"bug"}
     assert project.run("--long") == LONG
 
 
 def test_what_is_named_runs_whatever_its_tier(project):
-    """That holds for a test, a file and the folder of the proofs."""
+    """That holds for a test and for a file."""
     assert project.run("tests/test_some.py::test_bug") == {"bug"}
-    assert project.run("tests/test_some.py benchmarks/proofs") == GATE | LONG
+    assert project.run("tests/test_some.py tests/test_more.py") == GATE | LONG
 
 
 @pytest.mark.parametrize(
@@ -141,4 +143,4 @@ def test_the_tests_of_verdicts_and_of_earlier_releases_are_in_the_gate():
     files = [ROOT / name for names in modules.values() for name in names]
     files += ROOT.glob("tests/compat/test_*.py")
 
-    assert [file for file in files if has_long_tests(file, ROOT)] == []
+    assert [file for file in files if has_long_tests(file)] == []

@@ -1,6 +1,7 @@
 """How Reprise starts tally and talks to it."""
 
 import socket
+import sys
 from pathlib import Path
 
 from reprise import System
@@ -54,4 +55,4 @@ class Tally(System):
 
     def repair(self, node):
         """Cut the log at its first bad record, as an operator would."""
-        node.run(["python3", Path(__file__).parent / "cut_log.py", node.data / "log"])
+        node.run([sys.executable, "-S", Path(__file__).parent / "cut_log.py", node.data / "log"])

@@ -62,7 +62,7 @@ def test_a_server_is_valid_unless_it_restores_a_backup(protocol, tmp_path, requi
     image = f"reprise-proof-{protocol}"
     make_image = ROOT / "examples/compose/base-images.sh"
     subprocess.run([make_image, image, *TOOLS.split(), *files], check=True)
-    project = shutil.copytree(Path(__file__).with_name("protocols"), tmp_path / "project")
+    project = shutil.copytree(ROOT / "tests/support/protocols", tmp_path / "project")
     password = (project / "password.txt").read_text().strip()
     (project / "create-user").write_bytes(message_that_creates_user(password))
     (project / "path").write_text(str(files[0].parent))

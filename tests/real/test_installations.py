@@ -1,6 +1,6 @@
 """The wheel works with other dependencies, Pythons, libraries and users than those of the suite.
 
-    ./reprise test benchmarks/proofs/test_installations.py -n 0 [-k conda-3.14]
+    ./reprise test tests/real/test_installations.py -n 0 [-k conda-3.14]
 
 It needs root, Debian's Python and apt, micromamba and PostgreSQL, and installs into a temporary
 folder. The programs under test run on the Python of the set-up too.

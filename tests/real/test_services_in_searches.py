@@ -7,7 +7,7 @@ import pytest
 import reprise
 from tests.real.test_services import files  # noqa: F401 - a fixture
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("proofs")]
 
 SEARCH = {"world": "sim", "seed": 0, "seeds": 1, "jobs": 1}
 

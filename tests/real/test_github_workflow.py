@@ -17,7 +17,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.timeout(900)]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.real,
+    pytest.mark.timeout(900),
+    pytest.mark.long("proofs"),
+]
 
 ROOT = Path(__file__).parents[2]
 INSTALLING = ("actions/setup-python", "Allow other systems", "Install Reprise")
@@ -83,7 +88,7 @@ class GitHub:
             text=True,
             check=False,
         )
-        print(f"$ {script}\n{done.stdout}{done.stderr}")
+        print(f"$ {script}\n{done.stdout}{done.stderr}")  # noqa: T201 - shown if the test fails
         return done
 
     def job(self, *, broken="", allow_empty=""):

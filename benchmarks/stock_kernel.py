@@ -1,30 +1,24 @@
-"""Reprise works on Debian's stock kernel, and on an emulated processor that is very slow.
+"""Whether Reprise works on Debian's stock kernel, and on an emulated processor that is very slow.
 
-    ./reprise test benchmarks/proofs/test_stock_kernel.py -n 0 -s
-    REPRISE_TEST_ARCH=arm64 ./reprise test benchmarks/proofs/test_stock_kernel.py -n 0 -s
+    python benchmarks/stock_kernel.py [--arch arm64] [CASE]...
 
-One guest runs the commands of all chosen tests. See ``benchmarks/stock_kernel.sh`` for its needs.
+Each case is a command that must work or be refused in one line; otherwise the exit code is 1. No
+timeout is raised by hand, and br_netfilter is not loaded.
+
+One guest runs the commands of all chosen cases. See ``benchmarks/stock_kernel.sh`` for its needs.
 It must have a whole core. With less, Redis Sentinel alone keeps the guest busy, the faults come too
 late, and the run is unknown.
 """
 
-import os
+import argparse
 import re
 import subprocess
+import sys
+import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
-import pytest
-
-pytestmark = [
-    pytest.mark.real,
-    pytest.mark.slow,
-    pytest.mark.long("installations"),
-    pytest.mark.timeout(7200),
-]
-
-BOOT = Path(__file__).parents[1] / "stock_kernel.sh"
-ARCH = os.environ.get("REPRISE_TEST_ARCH", "amd64")
+BOOT = Path(__file__).resolve().with_suffix(".sh")
 OPTIONS_OF_QEMU = {"amd64": ["-cpu", "Nehalem"], "arm64": []}
 """The oldest processor on which numpy runs. It has no XSAVE."""
 
@@ -104,33 +98,51 @@ CASES = {
         "explore": Case(EXPLORE, 254, ONE_LINE_ABOUT_X86),
         "clocks": Case(f"{REDIS} --world local --nemesis realtime", 254, ONE_LINE_ABOUT_X86),
     },
-}[ARCH]
+}
 
 
-@pytest.fixture(scope="module")
-def console(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> str:
-    """What the guest has printed."""
-    ours = [item for item in request.session.items if item.path == request.path]
+def boot(arch: str, cases: dict[str, Case]) -> str:
+    """Run the cases in a guest. Print and return what it prints."""
     steps = [
-        f"echo '=== {name}'; SECONDS=0; {CASES[name].command}; echo \"=== code $?, $SECONDS s\""
-        for name in (item.callspec.params["name"] for item in ours)
+        f"echo '=== {name}'; SECONDS=0; {case.command}; echo \"=== code $?, $SECONDS s\""
+        for name, case in cases.items()
     ]
-    script = tmp_path_factory.mktemp("guest") / "script"
-    script.write_text("\n".join([PREAMBLE, *steps, ""]))
-    command = [BOOT, ARCH, script, *OPTIONS_OF_QEMU[ARCH]]
     lines = []
-    with subprocess.Popen(command, stdout=subprocess.PIPE, errors="replace") as guest:
-        for line in guest.stdout:
-            print(line, end="", flush=True)
-            lines.append(line)
-    assert guest.returncode == 0
+    with tempfile.TemporaryDirectory() as folder:
+        script = Path(folder, "script")
+        script.write_text("\n".join([PREAMBLE, *steps, ""]))
+        command = [BOOT, arch, script, *OPTIONS_OF_QEMU[arch]]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, errors="replace") as guest:
+            for line in guest.stdout:
+                print(line, end="", flush=True)
+                lines.append(line)
+    if guest.returncode:
+        sys.exit(f"{BOOT.name} has ended with exit code {guest.returncode}")
     return "".join(lines)
 
 
-@pytest.mark.parametrize("name", CASES, ids=lambda name: f"{ARCH}-{name}")
-def test_a_command_works_or_is_refused_in_one_line(console: str, name: str) -> None:
-    """No timeout is raised by hand, and br_netfilter is not loaded."""
+def has_passed(name: str, case: Case, console: str) -> bool:
+    """Return whether the console shows the exit code and the output that the case expects."""
     [(output, code)] = re.findall(rf"=== {name}\n(.*?)=== code (\d+)", console, re.DOTALL)
+    return int(code) == case.code and bool(re.search(case.pattern, output, re.DOTALL))
 
-    assert int(code) == CASES[name].code, output
-    assert re.search(CASES[name].pattern, output, re.DOTALL), output
+
+def main() -> None:
+    """Run the chosen cases, and print a line for each."""
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--arch", choices=CASES, default="amd64")
+    parser.add_argument("cases", nargs="*", help="by default all")
+    given = parser.parse_args()
+    known = CASES[given.arch]
+    if set(given.cases) - set(known):
+        parser.error(f"the cases of {given.arch} are {', '.join(known)}")
+    cases = {name: known[name] for name in given.cases or known}
+    console = boot(given.arch, cases)
+    failed = [name for name, case in cases.items() if not has_passed(name, case, console)]
+    for name in cases:
+        print(f"{name}: {'FAILED' if name in failed else 'passed'}")
+    sys.exit(bool(failed))
+
+
+if __name__ == "__main__":
+    main()

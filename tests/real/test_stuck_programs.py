@@ -4,7 +4,7 @@ import pytest
 
 from tests.real.test_search_keeps_evidence import search
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("proofs")]
 
 PLACES = ["--world local", "--world sim", "--scheduler local"]
 

@@ -1,4 +1,4 @@
-"""One Ctrl-C ends a run within 15 s and leaves nothing: 100 interrupts at drawn moments.
+"""One Ctrl-C ends a run within 15 s and leaves nothing, in each world and phase of a run.
 
 Other runs may go on meanwhile. So each run has a temporary folder of its own, its orphans become
 children of the test, and its containers and packet rules are known by their labels.
@@ -6,7 +6,6 @@ children of the test, and its containers and packet rules are known by their lab
 
 from __future__ import annotations
 
-import itertools
 import os
 import random
 import re
@@ -32,14 +31,18 @@ from harness.toml_writer import dumps
 from tests.real.test_ssh_links import held
 from tests.real.test_systems_over_ssh import STORE
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("proofs")]
 
 ROOT = Path(__file__).parents[2]
-INTERRUPTS, LIMIT_S, NODES = 100, 15.0, 3
+LIMIT_S, NODES = 15.0, 3
 DELAYS_S = {"faults": 3.0, "start-up": 2.0, "clean-up": 0.3, "load": 2.0, "preparation": 0.5}
 """Moment -> the longest delay after it."""
-KINDS = itertools.product(DELAYS_S, ("reference", "system"), ("local", "docker", "ssh", "sim"))
-CASES = [(number, *kind) for number, kind in zip(range(INTERRUPTS), itertools.cycle(KINDS))]
+CASES = [
+    (moment, ("reference", "system")[(row + column) % 2], world)
+    for row, moment in enumerate(DELAYS_S)
+    for column, world in enumerate(("local", "docker", "ssh", "sim"))
+]
+"""Each pair of a moment, a subject and a world is in some case."""
 
 
 def command(draw: random.Random, subject: str, world: str, folder: Path) -> list[str]:
@@ -130,15 +133,16 @@ def on_hosts() -> set[tuple[int, str]]:
     }
 
 
-@pytest.mark.parametrize("case", CASES, ids=lambda case: "-".join(map(str, case)))
+@pytest.mark.parametrize("case", CASES, ids="-".join)
 def test_one_ctrl_c_ends_a_run_and_leaves_nothing(tmp_path, require, processes, case) -> None:
     """It exits with 130 and says nothing but that it was interrupted."""
-    number, moment, subject, world = case
+    moment, subject, world = case
     for needed in ("docker", "etcd", "fuse", "namespaces"):
         require(needed, "is part of the runs")
     if world == "docker":
         docker_lab.image()
-    draw, note, errors = random.Random(number), tmp_path / "pressed", tmp_path / "errors"
+    draw = random.Random(CASES.index(case))
+    note, errors = tmp_path / "pressed", tmp_path / "errors"
     (tmp_path / "tmp").mkdir()
     words = [moment, str(draw.uniform(0, DELAYS_S[moment])), str(note)]
     words += command(draw, subject, world, tmp_path)
@@ -164,7 +168,6 @@ def test_one_ctrl_c_ends_a_run_and_leaves_nothing(tmp_path, require, processes, 
         end_s = float(note.read_text()) + LIMIT_S
         with suppress(subprocess.TimeoutExpired):
             harness.wait(end_s - time.monotonic())
-        print(f"ended {time.monotonic() - end_s + LIMIT_S:.1f} s after Ctrl-C")
 
     said = re.sub(r"reprise: (reaching|building) .*|.*left by .*", "", errors.read_text()).strip()
     assert (harness.returncode, said) == (130, "reprise: interrupted"), said

@@ -1,5 +1,6 @@
-"""MySQL and MariaDB for real: a setting that loses or hides writes is found, and the safe one
-passes.
+"""MySQL and MariaDB get their settings, and one that hides writes is found.
+
+Whether a log that is not synced loses writes depends on chance. ``benchmarks/systems.py`` tries it.
 """
 
 from __future__ import annotations
@@ -7,15 +8,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import MagicMock
 
 import pytest
 
 import reprise
+from commands.campaign.project.systems import load_system
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
-
-JUDGED_RUNS = 8
-TORN_PAGE = "Assertion failure: buf0dblwr.cc"
 
 
 @pytest.fixture(autouse=True)
@@ -34,35 +34,15 @@ def power_loss(time_s: float) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("system", "unsafe"), [("mariadb", "innodb_flush_log_at_trx_commit"), ("mysql", "sync_binlog")]
 )
-@pytest.mark.parametrize("value", [0, 1])
-def test_elements_survive_a_power_loss_if_the_logs_are_synced(
-    tmp_path: Path, system: str, unsafe: str, value: int
+def test_a_server_is_told_to_sync_its_log_unless_an_option_says_no(
+    system: str, unsafe: str
 ) -> None:
-    """One log is not enough: recovery rolls back what the other one does not have.
+    """test_every_shipped_system.py cuts the power of the safe one."""
+    kind, node = load_system(system), MagicMock()
+    flag = f"--{unsafe.replace('_', '-')}"
 
-    MySQL can lose only its last commits, and any later sync of InnoDB's log saves them. So one
-    power loss may take nothing, and each setting gets several. With any setting, MySQL does not
-    start after a torn page that its doublewrite file lacks. Such a run says nothing about the logs.
-    """
-    verdicts = []
-    for seed in range(2 * JUDGED_RUNS):
-        result = reprise.run(
-            "set",
-            system=system,
-            store=tmp_path,
-            seed=seed,
-            faults=[power_loss(1.0)],
-            options={unsafe: value},
-            time_limit_s=2,
-        )
-        assert result.data["facts"]["power_losses"] == 1
-        if not any(TORN_PAGE in found["what"] for found in result.findings):
-            verdicts.append(result.valid)
-            if result.valid is not True or len(verdicts) == JUDGED_RUNS:
-                break
-
-    expected = [True] * JUDGED_RUNS if value else [*verdicts[:-1], False]
-    assert verdicts == expected, result.findings
+    assert f"{flag}=1" in kind().command(node)
+    assert f"{flag}=0" in kind(**{unsafe: 0}).command(node)
 
 
 @pytest.mark.parametrize(
