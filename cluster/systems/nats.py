@@ -99,9 +99,12 @@ class Client:
 
     async def connect(self, node: Node, **login: Any) -> None:
         """Connect to one server, and to no other that it names."""
-        await self._connection.connect(
-            f"nats://{node.address}:{node.port}", allow_reconnect=False, error_cb=_ignore, **login
-        )
+        url = f"nats://{node.address}:{node.port}"
+        try:
+            await self._connection.connect(url, allow_reconnect=False, error_cb=_ignore, **login)
+        except BaseException:
+            await self.aclose()  # nats-py leaves the socket of a failed greeting open
+            raise
 
     async def aclose(self) -> None:
         """Close the connection."""

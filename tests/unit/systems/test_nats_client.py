@@ -1,0 +1,38 @@
+"""The client of NATS, with a server that goes away before it has greeted."""
+
+import asyncio
+import socket
+from types import SimpleNamespace
+
+import pytest
+from nats.errors import Error
+
+from cluster.systems.nats import Client
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_cancelled", [False, True])
+def test_a_connection_that_is_given_up_during_the_greeting_is_closed(is_cancelled):
+    """Otherwise a search would leave a socket open at some of its kills."""
+
+    async def give_up(listener):
+        loop, client = asyncio.get_running_loop(), Client()
+        node = SimpleNamespace(address="127.0.0.1", port=listener.getsockname()[1])
+        connecting = asyncio.create_task(client.connect(node))
+        accepted, _ = await loop.sock_accept(listener)
+        with accepted:
+            if is_cancelled:
+                accepted.send(b"INFO {}\r\n")
+                await loop.sock_recv(accepted, 1)
+                connecting.cancel()
+            else:
+                accepted.shutdown(socket.SHUT_WR)
+            with pytest.raises(asyncio.CancelledError if is_cancelled else Error):
+                await connecting
+            async with asyncio.timeout(10):  # the read ends only if the client has closed
+                while await loop.sock_recv(accepted, 4096):
+                    pass
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(0)
+        asyncio.run(give_up(listener))
