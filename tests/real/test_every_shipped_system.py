@@ -1,7 +1,4 @@
-"""Every system that ships serves clients, and serves them again after a node has crashed.
-
-The long tier has each with its usual number of nodes, and a second crash during the recovery.
-"""
+"""Every system that ships serves clients, and serves them again after a node has crashed."""
 
 from __future__ import annotations
 
@@ -19,8 +16,6 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 SYSTEMS = [entry.name for entry in SHIPPED if load_system(entry.name).version]
 """Those that bring a program; `maelstrom` runs the user's."""
-ALONE = ("mysql-group-replication", "rabbitmq")
-"""Those that run with one node here, because three take a minute to start."""
 LOSING = ("nats", "pysyncobj", "redis-sentinel", "zookeeper")
 """Clusters that lose writes with safe settings if the timing is bad; docs/shipped-systems.md has
 how.
@@ -34,8 +29,8 @@ how.
 def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known(
     tmp_path: Path, system: str, world: str, require: Callable[[str, str], str]
 ) -> None:
-    """With the default settings, after a node lost its power; a system that never fsyncs is killed
-    instead.
+    """With the default settings, a node loses its power under load. Later it is killed, and loses
+    its power during the recovery. A system that never fsyncs is killed each time.
 
     What those in `LOSING` keep is judged in simulation, where the seed decides the timing.
     """
@@ -45,9 +40,10 @@ def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known
         require(system.partition("-")[0], "is tested")
     workload, write = ("queue", "enqueue") if system == "rabbitmq" else ("set", "add")
     power = "power" in load_system(system).faults
-    when = {"kind": "at", "time_s": 2.0}
-    crash = {"f": "power-loss" if power else "kill", "when": when, "targets": ["n1"]}
-    nodes = 1 if system in ALONE else load_system(system).nodes
+    crash = "power n1" if power else "kill n1"
+    steps = ["await-writes 50", crash, "restore n1", "await-calm"]
+    steps += ["await-writes 10", "kill n1", "restore n1", "sleep 300", crash]
+    at_once = {"kind": "at", "time_s": 0.0}
 
     result = reprise.run(
         workload,
@@ -55,15 +51,14 @@ def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known
         world=world,
         seed=0,
         store=tmp_path,
-        nodes=nodes,
-        faults=[crash],
-        time_limit_s=2.5 if world == "sim" else 5.0,  # a busy machine may be late for the crash
+        faults=[{"f": "episode", "when": at_once, "value": {"steps": steps}}],
+        time_limit_s=2.0,  # the load goes on until the episode has ended
         rate=50,
     )
 
     by_chance = ("set", "nodes") if system in LOSING and world == "local" else ()
     assert [one for one in result.findings if one["checker"] not in by_chance] == []
-    assert by_chance or result.valid is True
+    assert result.valid is True or (by_chance and result.valid is False), result.findings
     assert result.data["facts"]["operations"][write]["ok"] > 0
     crashes = result.data["facts"]["kills"], result.data["facts"]["power_losses"]
-    assert crashes == ((0, 1) if power else (1, 0))
+    assert crashes == ((1, 2) if power else (3, 0))
