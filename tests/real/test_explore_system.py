@@ -130,7 +130,6 @@ def test_the_unfinished_file_of_a_first_start_is_found(
         assert "AssertionError" in (kept / "node.log").read_text()
 
 
-@pytest.mark.long("variants")
 def test_a_power_loss_under_load_names_the_missing_fsync(tmp_path: Path) -> None:
     """Kills alone lose nothing. `--at` repeats the finding."""
     file = tmp_path / "mydb.py"
@@ -245,7 +244,7 @@ if __name__ == "__main__":
 """
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("variants", gate=["True"])
 @pytest.mark.parametrize("careful", [True, False])
 def test_a_node_that_cannot_rejoin_its_cluster_is_found(tmp_path: Path, careful: bool) -> None:
     """Killed after it removed its log and before it renamed the new one, the node never starts
@@ -270,6 +269,27 @@ def test_a_node_that_cannot_rejoin_its_cluster_is_found(tmp_path: Path, careful:
         assert finding["path"] == "log"
         assert "n1 does not serve again" in finding["what"]
         assert (Path(finding["folder"]) / "report.html").exists()
+
+
+REWRITES_A_FILE = """\
+    assert not os.path.exists("starts") or open("starts").read()
+    save("starts", [1], "w")
+"""
+
+
+def test_a_node_that_does_not_survive_a_crash_while_it_rejoins_is_found(tmp_path: Path) -> None:
+    """Each start rewrites the file ``starts``, and the next one refuses it if it is empty."""
+    file = tmp_path / "quorum.py"
+    at_start = "def serve(careful, own, *peers):\n"
+    file.write_text(CLUSTER.replace(at_start, at_start + REWRITES_A_FILE))
+    words = ["--phase", "rejoin", "--crashes", "1", "-o", "recovery_timeout_s=8"]
+
+    done = reprise("explore", "--system", str(file), *words, "--store", str(tmp_path))
+
+    assert done.returncode == 1, done.stderr + done.stdout
+    [finding] = json.loads(done.stdout)["findings"]
+    assert (finding["crash"]["operation"], finding["path"]) == ("write", "starts")
+    assert "n1 does not serve again" in finding["what"]
 
 
 SCENARIO = """
