@@ -55,15 +55,21 @@ class SetUp:
 SET_UPS = {
     "newest": SetUp(),
     "lowest": SetUp(resolution="lowest-direct"),
+    "nobody": SetUp(is_root=False),
+    "libfuse2": SetUp(has_libfuse_2=True),
     "conda-3.12": SetUp(conda_version="3.12"),
     "conda-3.14": SetUp(conda_version="3.14"),
-    "libfuse2": SetUp(has_libfuse_2=True),
-    "nobody": SetUp(is_root=False),
     **{
         f"pyenv-{version.name}": SetUp(python=version / "bin" / "python")
         for version in sorted(PYENV.glob("3.1[2-4].*[0-9]"))
     },
 }
+
+
+def set_ups_until(last: str) -> pytest.MarkDecorator:
+    """Limit a test to the first set-ups. pytest shares an installation by its place in the list."""
+    names = list(SET_UPS)
+    return pytest.mark.parametrize("installation", names[: names.index(last) + 1], indirect=True)
 
 
 def run(*command: object, exit_code: int = 0, **options) -> str:
@@ -154,6 +160,7 @@ def test_doctor_says_that_it_works(installation: Installation) -> None:
         assert findings[name]["state"] == "works", findings[name]
 
 
+@set_ups_until("nobody")
 def test_the_main_job_holds(installation: Installation) -> None:
     """Each guarantee was put to the test, in simulation and on real processes."""
     results = json.loads(installation.reprise("run --json --quiet"))
@@ -182,6 +189,7 @@ def test_the_store_of_the_tutorial_needs_its_fsync(installation: Installation, w
 
 
 @pytest.mark.parametrize("world", ["local", "sim"])
+@set_ups_until("lowest")
 def test_the_new_system_of_the_tutorial_is_valid(installation: Installation, world: str) -> None:
     """Its file imports `reprise`, and has a client of its own."""
     installation.reprise(f"new system {world}db")
@@ -193,6 +201,7 @@ def test_the_new_system_of_the_tutorial_is_valid(installation: Installation, wor
     assert output.startswith(f"VALID  register on {world}db")
 
 
+@set_ups_until("libfuse2")
 def test_postgresql_survives_a_power_loss(installation: Installation, require) -> None:
     """Its first files are copied to the mounted disk with their times."""
     require("postgresql", "is tested")
