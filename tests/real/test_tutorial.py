@@ -11,6 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from page_commands import TRACEBACK, exit_code_shown
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -21,8 +22,8 @@ BLOCK = re.compile(r"^```(\w+) ?(.*?)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COMMAND = [sys.executable, "-P", str(ROOT / "commands" / "cli" / "__main__.py")]
 
 
-def run(folder: Path, words: list[str]) -> str:
-    """Everything that a command prints."""
+def run(folder: Path, words: list[str], exit_code: int = 0) -> str:
+    """Everything that a command prints. It must end with `exit_code`, and without a traceback."""
     done = subprocess.run(
         words,
         cwd=folder,
@@ -33,6 +34,8 @@ def run(folder: Path, words: list[str]) -> str:
         check=False,
         env={**os.environ, "PYTHONPATH": str(ROOT)},
     )
+    assert done.returncode == exit_code, done.stdout
+    assert TRACEBACK not in done.stdout
     return done.stdout
 
 
@@ -70,7 +73,7 @@ def carry_out(folder: Path, chapter: str, *, runs: bool) -> None:
             command, *expected = step.splitlines()
             words = shlex.split(command)
             if runs or words[1] == "new":
-                output = run(folder, [*COMMAND, *words[1:]])
+                output = run(folder, [*COMMAND, *words[1:]], exit_code_shown(expected))
                 assert [line for line in expected if not is_printed(line, output)] == [], output
 
 

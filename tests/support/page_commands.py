@@ -19,7 +19,7 @@ PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
 PROOF = "tests/real/test_page_commands.py"
 MARK = "not run in CI:"
 PROJECT = (
-    *("mydb.py", "mydb.toml", "ids.py", "db"),
+    *("mydb.py", "mydb.toml", "db"),
     *("history.edn", "a.edn", "b.edn", "registers.edn"),
 )
 """The files that the proof provides, beside `examples`, RUN and ``store/latest``."""
@@ -48,6 +48,16 @@ RUN_BY = {
 """Commands that need more than a folder, and the test that runs them with hosts and paths of its
 own.
 """
+
+FAILING = (
+    r" --compat original| --bug | -o appendfsync=everysec|/lost-broadcast\.toml",
+    r"^failure-to-test: (\S+ nightly|pytest) ",
+    r" history\.edn .* serializable$| b\.edn ",
+    r" search watch --system etcd$",  # a bug of etcd 3.4.23
+    r"^simulation: .* search ",  # mydb has a bug wherever a block needs RUN
+)
+"""Patterns of ``PAGE: COMMAND`` for commands that exit with 1, though the page shows no output."""
+TRACEBACK = "Traceback (most recent call last)"
 
 HOW = f"""Nothing runs these commands. For each, do one of these:
 * Use only what {PROOF} provides:
@@ -122,6 +132,19 @@ def _is_only_a_name(span: str) -> bool:
         return False
     arguments = more[1:] if name in ("new", "bugs", "keys", "repair") else more
     return all(word.startswith("-") for word in arguments)
+
+
+def exit_code_shown(lines: list[str]) -> int:
+    """The exit code that belongs to the output which a page shows."""
+    codes = {"INVALID": 1, "UNKNOWN": 2, "reprise:": 254}
+    return codes.get(lines[0].partition(" ")[0], 0) if lines else 0
+
+
+def exit_code_of(page: Path, command: Command) -> int:
+    """The one exit code with which a command may end."""
+    if any(re.search(pattern, f"{page.stem}: {command.text}") for pattern in FAILING):
+        return 1
+    return exit_code_shown(command.shown)
 
 
 def runner_of(page: Path, command: Command) -> str:
