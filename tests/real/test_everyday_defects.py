@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -21,6 +22,21 @@ DEFECTS = {
     "stale-lease": ("two_workers.py", "worker: long pause", TWICE),
     "commit-retry": ("no_worker.py", "db: lost replies", TWICE),
 }
+ALWAYS_BUSY = """
+def stale_lease():
+    redis = Redis(timeout=30)
+    while True:
+        jobs = redis("LRANGE", "waiting", 0, 19)
+        job = next((job for job in jobs if redis("SET", f"lease:{job}", 1, "NX", "PX", 2000)), None)
+        time.sleep(0.02)
+        if job is not None:
+            end = time.monotonic() + 1.5
+            while redis("LLEN", "waiting") < 4 and time.monotonic() < end:
+                time.sleep(0.05)
+            redis("EVAL", FINISH, 0, job, bug)
+
+"""
+"""A worker that keeps each job until the next is waiting, so that a pause finds it with one."""
 
 
 @pytest.fixture(autouse=True)
@@ -28,11 +44,14 @@ def _redis(require):
     require("redis", "keeps the jobs")
 
 
-def run(store, design, bug, *later, **drawn):
+def run(folder, design, bug, *later, **drawn):
     system, entry, _ = DEFECTS[design]
+    project = shutil.copytree(KNOWN, folder / f"bug-{bug}")
+    shop, start = project / "shop.py", 'if role == "web":'
+    shop.write_text(shop.read_text().replace(start, ALWAYS_BUSY + start))
     return reprise.run(
         "jobs",
-        system=str(KNOWN / system),
+        system=str(project / system),
         world="sim",
         seed=1,
         rate=20.0,
@@ -40,7 +59,7 @@ def run(store, design, bug, *later, **drawn):
         nemesis=["episodes"],
         drawn={"kind": "everyday faults", "entries": [entry, *later], "waiting_rate": 4, **drawn},
         options={"design": design, "bug": bug},
-        store=store,
+        store=folder / "store",
     )
 
 
