@@ -48,6 +48,7 @@ def test_the_guide_goes_from_the_planted_commit_to_its_fix(tmp_path):
     nights, printed, run = [], {}, ""
     for command in (line for kind, block in blocks if not kind for line in block.splitlines()):
         done = shell(command.replace("RUN", run))
+        assert page_commands.TRACEBACK not in done.stdout + done.stderr, command
         printed[command] = done.stdout
         if " nightly " in command:
             memory = json.loads((tmp_path / "store/memory/cluster/causes.json").read_text())
