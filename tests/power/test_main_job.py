@@ -46,7 +46,6 @@ def first_finding(**parts):
 
 
 @pytest.mark.long("seeds")
-@pytest.mark.lengthy
 def test_the_seeds_reach_every_crash_point_and_every_ending():
     """Only the points of membership changes need another nemesis."""
     runs = [simulated(seed).results for seed in range(MAIN_JOB_SEEDS)]
