@@ -51,6 +51,7 @@ def test_acknowledged_operations_that_are_in_the_log_are_valid():
         ("write", 0, 0),
         ("power n1, power n2, start n1, start n2, write", 0, 0),
         ("write, power n1, power n2", 0, 0),
+        ("kill n1, write, kill n1, start n1", 1, 0),
         ("write, kill n1, kill n2, start n1, start n2", 1, 0),
         ("write, power n1, start n1, power n2, start n2", 1, 0),
         ("power n1, write, power n2, start n1, start n2", 1, 0),

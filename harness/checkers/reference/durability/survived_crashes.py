@@ -4,7 +4,7 @@ A write has survived only the crashes that came after its acknowledgement. A cra
 node has started again, because only that shows what the disk has kept.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from cluster.trace import Started, Stopped
@@ -23,24 +23,25 @@ _NEVER: Final = -1
 def survived_crashes(run: Run, acknowledged_ns: Sequence[int]) -> dict[str, int]:
     """Return the two facts above for writes that were acknowledged at these times."""
     crash_ns = majority_ns = _NEVER
-    down: dict[str, Stopped] = {}
+    down: list[Stopped] = []  # a node may crash again before its start is complete
     for event in rare_events(run.trace):
         if type(event) is Stopped and event.cause in CRASHES:
-            down.setdefault(event.node, event)
-        elif type(event) is Started and event.node in down:
+            down.append(event)
+        elif type(event) is Started and any(crash.node == event.node for crash in down):
             members = members_at(run.trace, event.group, event.commit, run.nodes)
             majority_ns = max(majority_ns, _majority_loss_ns(down, members))
-            crash_ns = max(crash_ns, down.pop(event.node).at_ns)
+            crash_ns = max(crash_ns, *(crash.at_ns for crash in down if crash.node == event.node))
+            down = [crash for crash in down if crash.node != event.node]
     return {
         BEFORE_CRASH: sum(at_ns <= crash_ns for at_ns in acknowledged_ns),
         BEFORE_MAJORITY_LOSS: sum(at_ns <= min(crash_ns, majority_ns) for at_ns in acknowledged_ns),
     }
 
 
-def _majority_loss_ns(down: Mapping[str, Stopped], members: Members) -> int:
+def _majority_loss_ns(down: Sequence[Stopped], members: Members) -> int:
     """Return the last moment from which on a majority lost power. `down` is in order of time."""
     without_power: list[str] = []
-    for crash in reversed([*down.values()]):
+    for crash in reversed(down):
         if crash.cause == "power":
             without_power.append(crash.node)
             if members.has(without_power):
