@@ -32,6 +32,7 @@ class MySQL(MariaDB):
         "innodb_flush_log_at_trx_commit": (1, 0, 2),
         "sync_binlog": (1, 0),
         "isolation": tuple(levels),
+        "innodb_flush_method": ("default", "fsync"),
     }
     user = ""  # not every package creates one
     unsafe = {**MariaDB.unsafe, "sync_binlog": (0,)}
@@ -53,8 +54,10 @@ class MySQL(MariaDB):
         return [*self._program(), *arguments(self.settings(node))]
 
     def settings(self, node: Node) -> dict[str, Any]:
+        flush_method = self.options["innodb_flush_method"]
         return {
             **super().settings(node),
+            **({} if flush_method == "default" else {"innodb-flush-method": flush_method}),
             "sync-binlog": self.options["sync_binlog"],
             "innodb-redo-log-capacity": "8M",
             "socket": "",

@@ -20,6 +20,8 @@ LOSING = ("nats", "pysyncobj", "redis-sentinel", "zookeeper")
 """Clusters that lose writes with safe settings if the timing is bad; docs/shipped-systems.md has
 how.
 """
+OPTIONS = {name: {"innodb_flush_method": "fsync"} for name in SYSTEMS if name.startswith("mysql")}
+"""By default MySQL does not sync its doublewrite file, so a torn page may keep it from starting."""
 
 
 @pytest.mark.long("systems", gate=["etcd-local", "redis-local", "pysyncobj-sim"])
@@ -29,7 +31,7 @@ how.
 def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known(
     tmp_path: Path, system: str, world: str, require: Callable[[str, str], str]
 ) -> None:
-    """With the default settings, a node loses its power under load. Later it is killed, and loses
+    """With safe settings, a node loses its power under load. Later it is killed, and loses
     its power during the recovery. A system that never fsyncs is killed each time.
 
     What those in `LOSING` keep is judged in simulation, where the seed decides the timing.
@@ -54,6 +56,7 @@ def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known
         faults=[{"f": "episode", "when": at_once, "value": {"steps": steps}}],
         time_limit_s=2.0,  # the load goes on until the episode has ended
         rate=50,
+        options=OPTIONS.get(system, {}),
     )
 
     by_chance = ("set", "nodes") if system in LOSING and world == "local" else ()
@@ -62,3 +65,29 @@ def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known
     assert result.data["facts"]["operations"][write]["ok"] > 0
     crashes = result.data["facts"]["kills"], result.data["facts"]["power_losses"]
     assert crashes == ((1, 2) if power else (3, 0))
+
+
+@pytest.mark.long("systems")
+@pytest.mark.parametrize(
+    ("system", "workload"), [("rabbitmq", "queue"), ("mysql-group-replication", "set")]
+)
+def test_a_cluster_of_one_node_comes_back_without_a_peer(tmp_path, system, workload, require):
+    """It has nobody to join, at its first start and after a power loss."""
+    require("namespaces", "makes the network of the nodes")
+    require("fuse", "mounts their disks")
+    require(system.partition("-")[0], "is tested")
+    steps = ["await-writes 20", "power n1"]
+    episode = {"f": "episode", "when": {"kind": "at", "time_s": 0.0}, "value": {"steps": steps}}
+
+    result = reprise.run(
+        workload,
+        system=system,
+        nodes=1,
+        store=tmp_path,
+        faults=[episode],
+        time_limit_s=1.0,
+        options=OPTIONS.get(system, {}),
+    )
+
+    assert result.valid is True, result.findings
+    assert result.data["facts"]["power_losses"] == 1

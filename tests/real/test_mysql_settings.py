@@ -84,7 +84,7 @@ def test_a_member_that_is_cut_off_answers_with_old_values(tmp_path: Path) -> Non
 
 def test_a_group_is_linearizable_and_survives_the_power_loss_of_all_members(tmp_path: Path) -> None:
     """It begins again with the member that has the newest transactions."""
-    result = run_group(tmp_path, power_loss(2.5))
+    result = run_group(tmp_path, power_loss(2.5), innodb_flush_method="fsync")
 
     assert result.valid is True, result.findings
     assert result.data["facts"]["power_losses"] == 3
