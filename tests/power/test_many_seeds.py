@@ -54,7 +54,7 @@ from tests.unit.systems.test_one_lie import (
     test_no_search_passes_a_lie_about_one_kind_of_operation,
 )
 from tests.unit.systems.test_promise_model import (
-    test_a_long_history_of_one_register_is_checked_quickly,
+    test_a_long_history_of_one_register_is_decided,
     test_a_users_register_agrees_with_the_shipped_checker,
 )
 

@@ -26,7 +26,7 @@ def reprise(tmp_path, require):
     require("compose", "resolves the files")
     subprocess.run([EXAMPLES / "base-images.sh"], check=True)
 
-    def output(*words, **variables: str) -> str:
+    def output(*words, exit_code: int = 0, **variables: str) -> str:
         done = subprocess.run(
             [ROOT / "reprise", *words],
             cwd=tmp_path,
@@ -35,7 +35,9 @@ def reprise(tmp_path, require):
             text=True,
             check=False,
         )
-        return done.stdout + done.stderr
+        printed = done.stdout + done.stderr
+        assert done.returncode == exit_code, printed
+        return printed
 
     return output
 
@@ -51,7 +53,7 @@ def test_an_example_is_valid_and_its_control_is_not(reprise, example, world):
     if "sentinel" in example:  # a few random faults may all spare the disks of its two servers
         words = ["run", "--scenario", EXAMPLES / "redis-sentinel/power-loss.toml", "--world", world]
         assert reprise(*words).startswith("VALID")
-    control = reprise(*words, **CONTROLS[example])
+    control = reprise(*words, exit_code=1, **CONTROLS[example])
 
     assert safe.startswith("VALID"), safe
     assert control.startswith("INVALID"), control
@@ -65,7 +67,7 @@ def test_the_stack_is_valid_unless_its_job_is_not_idempotent(reprise, world):
     subprocess.run([EXAMPLES / "base-images.sh", "stack"], check=True)
     words = ["run", "--scenario", EXAMPLES / "stack/crashes.toml", "--world", world]
 
-    safe, control = reprise(*words), reprise(*words, IDEMPOTENT="no")
+    safe, control = reprise(*words), reprise(*words, exit_code=1, IDEMPOTENT="no")
 
     assert safe.startswith("VALID"), safe
     assert control.startswith("INVALID"), control
@@ -78,6 +80,8 @@ def test_a_search_of_a_compose_file_finds_the_control(reprise, tmp_path):
     """This is the command of docs/compose.md."""
     shutil.copytree(EXAMPLES / "etcd", tmp_path, dirs_exist_ok=True)
 
-    said = reprise("search", "--system", "./compose.yaml", "--jobs", "1", DATA="/scratch")
+    said = reprise(
+        "search", "--system", "./compose.yaml", "--jobs", "1", exit_code=1, DATA="/scratch"
+    )
 
     assert said.startswith("INVALID"), said

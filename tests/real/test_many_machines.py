@@ -178,6 +178,7 @@ def test_a_killed_worker_loses_no_seed_and_other_code_gets_none(
         killed.kill()
         found, rest = far.communicate(timeout=TIMEOUT_S)
 
+    assert far.returncode == Exit.VALID
     assert without_times(json.loads(found.splitlines()[-1])) == without_times(here(*search))
     lines = [line for line in "".join([*printed, rest]).splitlines() if "searching" not in line]
     assert len(lines) == 1, lines

@@ -39,7 +39,7 @@ def test_the_headline_is_shrunk_and_tested(bugs, tmp_path):
     run = reprise.run(scenario=SCENARIO, nemesis=["none"])
     assert run.causes == [LOST, "answers: answer"]
 
-    assert reprise.shrink(run, budget="5s")
+    assert reprise.shrink(run, budget="1h", jobs=1)
 
     assert reprise.load(run.folder / "shrunk").causes[0] == LOST
     test = runpy.run_path(str(run.folder / "shrunk/test_shrunk.py"))

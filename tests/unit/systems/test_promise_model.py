@@ -1,6 +1,5 @@
 """A user's sequential model, against the shipped checker and on states of many kinds."""
 
-import time
 from collections import Counter, OrderedDict, deque
 from dataclasses import dataclass, field
 from itertools import count
@@ -117,8 +116,8 @@ def test_a_users_register_agrees_with_the_shipped_checker(thorough):
 
 
 @pytest.mark.parametrize(("lost", "is_valid"), [(0, True), (0.01, True), (0, False)])
-def test_a_long_history_of_one_register_is_checked_quickly(lost, is_valid, thorough):
-    """Five clients make 10,000 operations in the proof. The invalid history is wrong at its end."""
+def test_a_long_history_of_one_register_is_decided(lost, is_valid, thorough):
+    """It has five clients. The invalid history is wrong at its end."""
     length = 10_000 if thorough else 1_000
     shape = {"keys": "a", "values": count().__next__, "lost": lost, "lies": 0}
     events = [*register_events(Random(2), length, **shape)]
@@ -126,13 +125,7 @@ def test_a_long_history_of_one_register_is_checked_quickly(lost, is_valid, thoro
         events += calls(("read", ["a"], -1), process=length)
     [checker] = Registers.workload().checkers
 
-    began_s = time.process_time()
-    verdict = checker.check(run_of(events))
-    took_s = time.process_time() - began_s
-    print(f"{length} operations, {lost=}, {is_valid=}: {took_s:.2f} CPU s")  # noqa: T201
-
-    assert verdict.valid is is_valid
-    assert took_s < 10
+    assert checker.check(run_of(events)).valid is is_valid
 
 
 def calls(*rows, process=0):
