@@ -1,7 +1,7 @@
 """Compare seeds with another commit: ``.venv/bin/python benchmarks/fingerprints.py COMMIT``.
 
 A change that only moves code leaves the fingerprint of every seed as it is. The exit code is 1 if
-one differs. ``--rules`` adds a seed of each system under each earlier version of the rules.
+one differs.
 """
 
 import argparse
@@ -14,8 +14,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from other_commit import ROOT, checkout_of
-
-from cluster.rules import FIRST, NEWEST
 
 APPLICATION = ROOT / "examples/applications/beanstalkd/system.py"
 SIMULATED = ["--world", "sim", "--time-limit", "3"]
@@ -40,7 +38,6 @@ def main() -> int:
     """Print both fingerprints of each seed."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("commit")
-    parser.add_argument("--rules", action="store_true")
     parser.add_argument("--only", default="", help="a pattern for the names of the runs")
     options = parser.parse_args()
     runs = {
@@ -48,9 +45,6 @@ def main() -> int:
         for name, arguments in (REFERENCE | SYSTEMS).items()
         for seed in range(SEEDS)
     }
-    for version in range(FIRST, NEWEST) if options.rules else ():
-        for name, arguments in SYSTEMS.items():
-            runs[f"{name}, rules {version}"] = [*arguments, "-o", f"workload_rules={version}"]
     runs = {name: arguments for name, arguments in runs.items() if re.search(options.only, name)}
     differing = 0
     with checkout_of(options.commit) as other, ThreadPoolExecutor(2) as pool:

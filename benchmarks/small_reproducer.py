@@ -3,7 +3,7 @@
     python benchmarks/small_reproducer.py [--budget 10m]
 
 A small server applies its log twice after a crash in a checkpoint. The run that shows this has nine
-crashes and hundreds of operations. The exit code is 1 if the shrunk run misses the targets.
+crashes or more. The exit code is 1 if the shrunk run misses the targets.
 """
 
 import argparse
@@ -20,6 +20,7 @@ CHECKPOINT_WRITES = 40
 """The server makes no checkpoint with fewer writes, so no run with fewer can fail."""
 FAULTS_BEFORE_MIN = 9
 FAULTS_MAX = 2
+SEEDS = range(100, 300)
 OPERATIONS_MAX = CHECKPOINT_WRITES + 5
 SCENARIO = """
 workload = "counter"
@@ -28,9 +29,8 @@ world = "sim"
 concurrency = 9
 rate = 40.0
 time_limit_s = 2.0
-seed = 105
 nemesis = ["episodes"]
-options = { recovery_timeout_s = 2, workload_rules = 5 }  # the seed fails under these rules
+options = { recovery_timeout_s = 2 }
 
 [drawn]
 kind = "episodes"
@@ -52,7 +52,7 @@ def reprise(folder: Path, *words: str) -> dict[str, Any]:
 
 
 def failing_run(folder: Path) -> str:
-    """Build the server in `folder`, and return the path of its run."""
+    """Build the server in `folder`, and return the first run that fails after enough crashes."""
     for name in ("tally.c", "tally.py"):
         shutil.copy(ROOT / "tests/support/programs" / name, folder)
     (folder / "bugs.h").write_text("#define TORN\n#define TWICE\n")
@@ -60,7 +60,13 @@ def failing_run(folder: Path) -> str:
     (folder / "build").mkdir()
     build = ["cc", "-O1", "-o", "build/tally", "tally.c"]
     subprocess.run(build, cwd=folder, check=True)
-    return reprise(folder, "run", "--scenario", "found.toml")["run"]
+    for seed in SEEDS:
+        run = reprise(folder, "run", "--scenario", "found.toml", "--seed", str(seed))
+        crashes = run["facts"]["kills"] + run["facts"]["power_losses"]
+        is_twice = run["valid"] is False and run["evidence"][0].get("message") == "too high"
+        if is_twice and crashes >= FAULTS_BEFORE_MIN:
+            return run["run"]
+    sys.exit("no seed gives the failure that is to be measured")
 
 
 def main() -> None:
@@ -71,8 +77,6 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         shrunk = reprise(Path(folder), "shrink", failing_run(Path(folder)), "--budget", budget)
     before = shrunk["before"]
-    if shrunk["cause"]["message"] != "too high" or before["faults"] < FAULTS_BEFORE_MIN:
-        sys.exit("the seed no longer gives the failure that is to be measured; choose another")
     print(f"faults: {shrunk['faults']} of {before['faults']} (target: {FAULTS_MAX})")
     print(
         f"operations: {shrunk['operations']} of {before['operations']} (target: {OPERATIONS_MAX})"

@@ -5,7 +5,7 @@ import msgspec
 from cluster.trace import Fault
 
 EFFECTS = "effects"
-"""Their key in the final state of a node. Runs under earlier rules, or cut off, have none."""
+"""Their key in the final state of a node. A run that was cut off has none."""
 
 
 class Written(msgspec.Struct, frozen=True, kw_only=True):

@@ -24,8 +24,6 @@ MESSAGE_MAX = 240
 """Characters of a line without its particulars."""
 CAUGHT = "; before that it caught "
 """What joins the last line of a program and the error that it has caught before."""
-NODE_EVENT = "Emitted 'error' event "
-"""How Node begins the second stack of an error that nobody has listened for."""
 _LINE_MAX, _LINES_MAX = 4000, 5000
 """How much of a line is read, and how many of the last lines."""
 _NEAR_LINES = 12
@@ -93,7 +91,7 @@ _FAILED_TEST = re.compile(r"E {3,}\S|\s+\w+_test\.go:\d+: ")
 _FRAME = _any_of(
     r"\s|#\d+\s|\S+\(\S*\)\s?\[0x|stack backtrace:|assert (?!.*failed)",
     r"goroutine \d+ |created by |\[signal |[\w./-]+\.[\w.()*\[\]]+\(.*\)$|panic\(",
-    NODE_EVENT,
+    "Emitted 'error' event ",
 )
 _BANNER = re.compile(r"[\W_]*$|(?:===|---|___|!!!)")
 _ADVICE = _any_of(

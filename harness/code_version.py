@@ -24,11 +24,20 @@ def environment() -> dict[str, str]:
     }
 
 
+def release() -> str:
+    """Return the version of the code that tests, without the reference cluster, which is tested.
+
+    A failure rate holds only for the release that has measured it.
+    """
+    return f"{VERSION}+{_digest(left_out='cluster/reference')}"
+
+
 @cache
-def _digest() -> str:
+def _digest(left_out: str = "") -> str:
     digest = blake2b(digest_size=6)
     root = Path(__file__).parents[1]
     for package in _PACKAGES:
         for path in sorted((root / package).rglob("*.py")):
-            digest.update(path.read_bytes())
+            if not (left_out and path.is_relative_to(root / left_out)):
+                digest.update(path.read_bytes())
     return digest.hexdigest()

@@ -22,7 +22,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
-from cluster.rules import Rules
+from cluster.rules import Rules, rules_of_keys
 from harness.errors import UserMistake, allowed_names
 from harness.fault_names import (
     fault_name,
@@ -65,7 +65,7 @@ TRIAL = "trial"
 """The kind of run that has no faults, and lasts until the system has served for a second."""
 
 WORKLOAD_RULES = "workload_rules"
-"""The option that names a version of `cluster.rules`. A stored run is repeated with its own."""
+"""The option that names a version of `cluster.rules`, by which old files are read."""
 
 ALL_NEMESES = "all"
 SURVIVABLE = "survivable"
@@ -222,14 +222,15 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     @property
     def rules(self) -> Rules:
-        """The rules of its runs. A wrong value of the option is refused with the other options."""
+        """How its files are read. A wrong value of the option is refused with the other options."""
         version = self.options.get(WORKLOAD_RULES)
         return Rules(version) if isinstance(version, int) else Rules()
 
     def under(self, rules: Rules) -> "Scenario":
-        """Return this scenario with `rules`, unless it names a version itself."""
-        named = {WORKLOAD_RULES: rules.version} if rules.is_outdated else {}
-        return replace(self, options={**named, **self.options})
+        """Return this scenario with `rules`, unless it names older ones itself."""
+        oldest = min(rules, self.rules)
+        named = {WORKLOAD_RULES: oldest.version} if oldest.is_outdated else {}
+        return replace(self, options={**self.options, **named})
 
     @property
     def simulated(self) -> bool:
@@ -272,7 +273,15 @@ def load_scenario(text: str, known: Known) -> Scenario:
     check_names(scenario, known)
     if not _is_dumped(raw):  # a stored run must open, whatever its release has let pass
         refuse_empty_episodes(scenario)
+    elif _has_steps_without_rules(scenario):
+        return scenario.under(rules_of_keys(raw))
     return scenario
+
+
+def _has_steps_without_rules(scenario: Scenario) -> bool:
+    """Return whether a system's steps do not say how they are read, as in a regression test."""
+    has_steps = any("steps" in fault.value for fault in scenario.faults)
+    return has_steps and scenario.system != REFERENCE and WORKLOAD_RULES not in scenario.options
 
 
 def refuse_empty_episodes(scenario: Scenario) -> None:

@@ -33,25 +33,14 @@ def shared(package: Package, services: Sequence[Sequence[str]]) -> Package:
 
 
 class _OneOf(msgspec.Struct, frozen=True):
-    """Takes each fault from one of `parts`, the first one from the first. With `shares`, they are
-    drawn by these, and the part with the largest begins.
-    """
+    """Takes each fault from one of `parts`, the first one from the first."""
 
     parts: tuple[Generator, ...]
     has_begun: bool = False
-    shares: tuple[int, ...] = ()
-
-    def _draw_part(self, context: Context) -> int:
-        if not self.shares:
-            return _draw_service(context, len(self.parts)) if self.has_begun else 0
-        places = [place for place, share in enumerate(self.shares) for _ in range(share)]
-        if not self.has_begun:
-            places = [place for place in places if self.shares[place] == max(self.shares)]
-        return places[context.random.below(len(places))]
 
     def operation(self, context: Context) -> Answer:
         """See `Generator`."""
-        drawn = self._draw_part(context)
+        drawn = _draw_service(context, len(self.parts)) if self.has_begun else 0
         for place in dict.fromkeys([drawn, *range(len(self.parts))]):
             answer = self.parts[place].operation(context)
             if answer is PENDING:
@@ -59,17 +48,17 @@ class _OneOf(msgspec.Struct, frozen=True):
             if answer is not None:
                 item, left = answer
                 parts = (*self.parts[:place], left, *self.parts[place + 1 :])
-                return item, _OneOf(parts, True, self.shares)
+                return item, _OneOf(parts, True)
         return None
 
     def update(self, context: Context, event: Operation) -> Generator:
         """See `Generator`."""
         parts = tuple(part.update(context, event) for part in self.parts)
-        return _OneOf(parts, self.has_begun, self.shares)
+        return _OneOf(parts, self.has_begun)
 
 
-def one_of(schedules: Sequence[Generatorish], shares: Sequence[int] = ()) -> Generatorish:
+def one_of(schedules: Sequence[Generatorish]) -> Generatorish:
     """Return one schedule for those of the services, which have no pace of their own."""
     if len(schedules) == 1:
         return schedules[0]
-    return _OneOf(tuple(map(generator, schedules)), shares=tuple(shares))
+    return _OneOf(tuple(map(generator, schedules)))

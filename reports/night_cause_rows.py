@@ -244,7 +244,12 @@ def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]
         sentences.append("It was accepted, but has now shown in a way that no line covers.")
     if not is_seen and cause.has_changed:
         sentences.append(f"It was not seen tonight, but is not yet fixed. {_clean_runs(cause)}")
-        if cause.example.can_run and not (cause.reproducer.clean or cause.problem):
+        if cause.example.can_run and not cause.trusts_reproducer:
+            sentences.append(
+                "Its reproducer has not failed since Reprise was upgraded, so its clean runs do "
+                "not count. A night on a commit with the bug measures it again."
+            )
+        elif cause.example.can_run and not (cause.reproducer.clean or cause.problem):
             sentences.append("A longer budget gives its reproducer more time.")
     elif not is_seen:
         sentences.append("It was not seen tonight, but the program last tested is one that had it.")
@@ -261,9 +266,13 @@ def _clean_runs(cause: KnownCause) -> str:
         if cause.search.clean:
             return "A complete exploration did not have it."
         return "That needs a complete exploration with the same faults, and time for all losses."
-    counts = [(cause.reproducer.clean, needed_of_reproducer(cause), "reproducer")]
+    counts = []
+    if cause.trusts_reproducer:
+        counts.append((cause.reproducer.clean, needed_of_reproducer(cause), "reproducer"))
     if of_search := needed_of_search(cause):
         counts.append((cause.search.clean, of_search, "entry"))
+    if not counts:
+        return "No rate is known for the runs of its entry."
     parts = [
         f"{counted(clean, 'clean run')} of its {whose} ({needed:,} needed)"
         for clean, needed, whose in counts

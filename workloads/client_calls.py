@@ -53,12 +53,8 @@ async def carry_set(caller: NodeCaller, operation: Operation) -> Any:
     return [_as_written(element, "elements") for element in found]
 
 
-async def carry_set_of_keys(
-    caller: NodeCaller, operation: Operation, *, any_value: bool = False
-) -> Any:
-    """Carry out an operation on a set whose elements are keys. Each key must hold its element,
-    unless `any_value` will do.
-    """
+async def carry_set_of_keys(caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation on a set whose elements are keys. Each key must hold its element."""
     element = operation.value
     if operation.f == "add":
         caller.tried.sent[element] = None
@@ -83,8 +79,7 @@ async def carry_set_of_keys(
         raise Unsuccessful(outcome.kind, f"{code}: {outcome}") from None
     found = {one: value for one, value in zip(asked, seen, strict=True) if value is not None}
     for element, value in found.items():
-        if not any_value:
-            _require_element(caller.node, element, value)
+        _require_element(caller.node, element, value)
     return [*found]
 
 
@@ -102,7 +97,7 @@ async def _read_a_sample(caller: NodeCaller) -> None:
     that the client can read, and which nodes serve reads.
     """
     tried, node, element = caller.tried, caller.node, caller.tried.sample
-    if not caller.reads_back or caller.is_final or element is None or node in tried.sampled:
+    if caller.is_final or element is None or node in tried.sampled:
         return
     tried.sampled[node] = False
     # With a caller of its own, this read does not count as a sign of where writes succeed.

@@ -187,7 +187,7 @@ class _Insisting(msgspec.Struct, frozen=True):
 def plain_ending(
     final: Generatorish, threads: range, recovery_ns: int, timeouts: ClientTimeouts
 ) -> Generatorish:
-    """Return the final operations of a user's workload, or under earlier rules, for `threads`.
+    """Return the final operations of a user's workload for `threads`.
 
     They are repeated until one succeeds, because the system may still recover, and then once more.
     """

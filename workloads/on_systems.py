@@ -12,7 +12,6 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from cluster.rules import NEWEST_RULES, Rules
 from cluster.systems.system import System
 from harness.check.run_checker import LinearizableObject
 from harness.checkers.checker import Checker
@@ -20,7 +19,6 @@ from harness.checkers.objects.fenced_lock import FencedLock
 from harness.checkers.objects.last_values import LastValues
 from harness.checkers.objects.revisions import Revisions
 from harness.checkers.objects.seen_appends import SeenAppends
-from harness.checkers.objects.watch import Watch
 from harness.checkers.run.accounts import Accounts, WorksAgain
 from harness.checkers.run.assertions import Assertions
 from harness.checkers.run.availability import Availability
@@ -78,7 +76,7 @@ from workloads.promise.checker import PromiseChecker, definition_in
 from workloads.promise.definition import Definition
 from workloads.promise.ending import Ending, patience_ns, watch_ns
 from workloads.promise.load import Load
-from workloads.recognisable import value_base, with_large_values
+from workloads.recognisable import BASE_OF_PROMISES, with_large_values
 from workloads.stuck_keys import KeyWrites, LastWrite
 from workloads.system_client import Carry, Clients, NodeCaller, SystemClient
 from workloads.system_loads import (
@@ -89,12 +87,11 @@ from workloads.system_loads import (
     with_spares,
 )
 from workloads.system_promises import (
-    CONSTANT_TOTAL,
     MAY_BE_STALE,
     PROMISES,
     isolation,
     one_of,
-    with_newest_rules,
+    with_further_rules,
 )
 from workloads.user_operations import answering_operations, with_answers_of, with_argument_for_none
 
@@ -129,8 +126,7 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     draw. `final` returns final operations that end within a time, in place of the workload's;
     otherwise those only read. `load` takes the place of the workload's load. With
     `writes_keys` the run ends with `workloads.stuck_keys`. One thread runs the `epilogue` after
-    the final operations. `first_rules` are the fields that differ without
-    `Rules.has_strict_workloads`.
+    the final operations.
     """
 
     methods: tuple[str, ...]
@@ -145,7 +141,6 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     load: Callable[[Mapping[str, Any]], Generatorish] | None = None
     writes_keys: bool = False
     epilogue: Generatorish = None
-    first_rules: Mapping[str, Any] = {}
     reads: tuple[str, ...] = ()
     """The operations that a user's workload declares as reads."""
 
@@ -171,7 +166,6 @@ _SET = OnSystem(
     load=set_load,
 )
 
-_ONLY_TOKENS = {**one_of({"fencing-tokens": FencedLock}), "epilogue": None}
 
 _LOCK = OnSystem(
     methods=("acquire", "release", "fenced_write"),
@@ -183,17 +177,12 @@ _LOCK = OnSystem(
     final=lambda _: each_thread({"f": "acquire"}),
     load=load_with_old_tokens,
     epilogue=LastOldToken(),
-    first_rules={**_ONLY_TOKENS, "load": None},
 )
 
 _WATCH = OnSystem(
     methods=("write", "delete", "watch", "compact"),
     carry=watch.carry,
     **one_of(PROMISES["watch"]),
-    first_rules={
-        **one_of({"every-event": partial(Watch, by_key=False)}),
-        "carry": watch.carry_by_first_rules,
-    },
     may_fail=("compact",),
 )
 
@@ -204,7 +193,6 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
             carry=carry_append,
             promise="strict-serializable",
             checker=lambda promise: SeenAppends(isolation(promise)),
-            first_rules={"checker": isolation},
             stimuli={"isolation_transactions_judged": 1},
             writes_keys=True,
         ),
@@ -238,7 +226,6 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
             methods=("read", "write"),
             carry=carry_set_of_keys,
             fixed={"read_percent": 0},
-            first_rules={"carry": partial(carry_set_of_keys, any_value=True)},
         ),
     ),
     "bank": (
@@ -247,7 +234,6 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
             carry=carry_bank,
             **one_of(PROMISES["bank"]),
             load=partial(bank.load, first_only_pays=True),
-            first_rules={**one_of(CONSTANT_TOTAL), "load": None},
             stimuli={"bank_reads": 1, "bank_transfers": 1},
         ),
     ),
@@ -257,8 +243,8 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
             _LOCK,
             methods=("acquire", "release"),
             load=load_without_writes,
-            first_rules={},
-            **_ONLY_TOKENS,
+            epilogue=None,
+            **one_of({"fencing-tokens": FencedLock}),
         ),
     ),
     "watch": (
@@ -328,14 +314,13 @@ def on_system(
     first_start_ns: int,
     nodes: int,
     limits: RecoveryLimits | None = None,
-    clients: Clients | None = None,
+    clients: Clients,
 ) -> tuple[Workload, tuple[str, ...]]:
     """Return `workload` for a system that promises `promise`, and the names of the checkers that
     step aside because they need the trace of the reference cluster.
 
     `limits` are the times in which it must recover; by default they follow from `first_start_ns`,
-    the time of its first start. With `clients` the workload gets readers, and what their methods
-    allow.
+    the time of its first start. The workload gets readers, and what the methods of `clients` allow.
     """
     if variant.carry is carry_register and promise == "durable":
         variant = _with_stale_reads(variant, workload.options)
@@ -343,60 +328,47 @@ def on_system(
     timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
     final = workload.final_generator if variant.final is None else variant.final(timeouts.final_ns)
     aside = tuple(one.name for one in workload.checkers if _needs_trace(one))
-    reads_back = clients is not None and clients.rules.reads_back
-    own, stimuli = _own_checkers(workload, variant, promise, reads_back=reads_back)
+    own, stimuli = _own_checkers(workload, variant, promise)
     definition = definition_in(own)
     is_built_in = variant.checker is not None and definition is None
     replies = definition.actions if definition else _needing_replies(variant, promise, final)
     checkers = (
         *own,
-        *_client_checkers(variant, limits, is_built_in=is_built_in, reads_back=reads_back),
-        *([DeadReplies(replies)] if reads_back else ()),
-        *node_checkers(limits, may_exit=may_exit, rules=clients.rules if clients else NEWEST_RULES),
+        *_client_checkers(variant, limits, is_built_in=is_built_in),
+        DeadReplies(replies),
+        *node_checkers(limits, may_exit=may_exit),
     )
-    first = clients.first if clients else 0
-    last_readers = range(first, first + nodes)
-    adapted = replace(
-        workload,
-        client=SystemClient(variant.carry, timeouts),
-        checkers=checkers,
-        final_generator=generator(plain_ending(final, last_readers, limits.serve_ns, timeouts)),
-        stimuli=stimuli,
-    )
+    last_readers = range(clients.first, clients.first + nodes)
+    adapted = replace(workload, checkers=checkers, final_generator=final, stimuli=stimuli)
     if definition is not None:
-        clients = clients or Clients()
         read_limits = _read_limits("", promise, clients, timeouts, limits)
         return _as_promise(adapted, definition, clients, last_readers, read_limits), aside
-    if reads_back and not is_built_in:
-        client = SystemClient(with_answers_of(variant.reads, final), timeouts)
+    if not is_built_in:
         # Its own checkers would meet the operation of a last comparison, so only calms have one.
-        compares = clients and clients.rules.compares_at_calm and "local_state" in clients.methods
-        added = [FinalAnswers(), *([NodeAgreement()] if compares and nodes > 1 else [])]
-        return replace(adapted, client=client, checkers=(*checkers, *added)), aside
-    if clients is None or not is_built_in:
+        compares = "local_state" in clients.methods and nodes > 1
+        adapted = replace(
+            adapted,
+            client=SystemClient(with_answers_of(variant.reads, final), timeouts),
+            final_generator=generator(plain_ending(final, last_readers, limits.serve_ns, timeouts)),
+            checkers=(*checkers, FinalAnswers(), *([NodeAgreement()] if compares else [])),
+        )
         return adapted, aside
     variant = replace(variant, carry=partial(carry_with_hooks, variant.carry))
-    if reads_back:
-        read_limits = _read_limits(workload.name, promise, clients, timeouts, limits)
-        adapted = replace(adapted, final_generator=final)
-        adapted, variant = _with_ending(adapted, variant, clients, last_readers, read_limits)
-    elif variant.writes_keys:
-        writes = KeyWrites(variant.carry, limits.serve_ns)
-        variant = replace(variant, carry=writes)
-        adapted = replace(adapted, epilogue=writes.epilogue(), checkers=(*checkers, StuckKeys()))
+    read_limits = _read_limits(workload.name, promise, clients, timeouts, limits)
+    adapted, variant = _with_ending(adapted, variant, clients, last_readers, read_limits)
     reads = final if variant.final is None and workload.options.get("read_percent") else None
     return _with_hooks(adapted, variant, clients, timeouts, reads=reads, nodes=nodes), aside
 
 
 def _client_checkers(
-    variant: OnSystem, limits: RecoveryLimits, *, is_built_in: bool, reads_back: bool
+    variant: OnSystem, limits: RecoveryLimits, *, is_built_in: bool
 ) -> list[Checker]:
     """Return the checkers of how the operations of any workload ended."""
     return [
-        (LockAwareRecovery if reads_back and is_built_in else Recovery)(limits.serve_ns),
+        (LockAwareRecovery if is_built_in else Recovery)(limits.serve_ns),
         Stats((*variant.may_fail, *BESIDE_THE_LOAD), limits.serve_ns),
         WrongAnswers(),
-        *([ClientDoubts(_MAY_BE_REFUSED if is_built_in else ())] if reads_back else ()),
+        ClientDoubts(_MAY_BE_REFUSED if is_built_in else ()),
     ]
 
 
@@ -418,15 +390,13 @@ def _as_promise(
 ) -> Workload:
     """Return `workload` with the load, the ending and the checkers of a `reprise.Promise`."""
     kinds = kinds_of_promise(definition)
-    is_thorough = clients.rules.has_thorough_promises
-    learns = is_thorough and any(kind.is_users for kind in kinds)
-    retries, base = clients.rules.retries_listed_values, value_base(clients.rules)
-    load = Load(definition, clients.signals, learns_refusals=learns, retries=retries, base=base)
+    learns = any(kind.is_users for kind in kinds)
+    load = Load(definition, clients.signals, learns_refusals=learns, base=BASE_OF_PROMISES)
     is_eventual = any(rule.is_eventual for rule in definition.rules)
-    if clients.signals and is_eventual and is_thorough:
+    if clients.signals and is_eventual:
         clients.signals.backlogs.append(load.backlog)
     wait_ns = patience_ns(limits.recovery_ns, limits.settle_ns)
-    rules = PromiseChecker(definition, wait_ns, rules=clients.rules)
+    rules = PromiseChecker(definition, wait_ns)
     checkers = (
         WithCircumstances(rules),
         *(one for one in workload.checkers if definition_in([one]) is not definition),
@@ -435,13 +405,13 @@ def _as_promise(
         Accounts(definition.name, kinds),
     )
     linger_ns = 0 if definition.kind is jobs.AtLeastOnce else watch_ns(definition, limits)
-    final = Ending(load, threads, limits, linger_ns, clients.signals, is_thorough=is_thorough)
+    final = Ending(load, threads, limits, linger_ns, clients.signals)
     workload = replace(
         workload, generator=load.generator(), final_generator=final.generator(), checkers=checkers
     )
     # A method that is called `read` or `write` need not mean what it does in our workloads.
-    hooks = {"local_state"} - definition.actions.keys() if clients.rules.compares_at_calm else set()
-    clients = replace(clients, methods=clients.methods & hooks, key_bytes=0, rules=NEWEST_RULES)
+    hooks = {"local_state"} - definition.actions.keys()
+    clients = replace(clients, methods=clients.methods & hooks, key_bytes=0)
     # Readers show early which nodes serve reads. A single node needs none.
     ready = [one for one in definition.reads if one.weight and load.can_draw(one)]
     reads = load.generator(ready) if ready and len(threads) > 1 else None
@@ -461,7 +431,7 @@ def _needing_replies(variant: OnSystem, promise: str, final: Generatorish) -> se
 
 
 def _own_checkers(
-    workload: Workload, variant: OnSystem, promise: str, *, reads_back: bool
+    workload: Workload, variant: OnSystem, promise: str
 ) -> tuple[list[Checker], Mapping[str, int]]:
     """Return the checkers of the workload's data, and the stimuli of a pass."""
     stimuli = variant.stimuli or workload.stimuli
@@ -471,8 +441,7 @@ def _own_checkers(
     checker = variant.checker(promise)
     if isinstance(checker, LinearizableObject):  # whatever the object is
         stimuli = {"operations_judged": 1}
-    if reads_back:
-        checker = with_newest_rules(workload.name, promise, checker)
+    checker = with_further_rules(workload.name, promise, checker)
     return [WithCircumstances(checker)], stimuli
 
 
@@ -485,7 +454,7 @@ def _with_ending(
     if workload.name == "append":
         final = all_lists(known, FIRST_LIST if clients.is_joint else 0)
     writes = (
-        KeyWrites(known, limit_ns, always=True)
+        KeyWrites(known, limit_ns)
         if variant.writes_keys or workload.name == "watch"
         else LastWrite(known, limit_ns)
     )
@@ -493,15 +462,14 @@ def _with_ending(
     reads_keys = "read" in clients.methods and (deletes or workload.name == "watch")
     checkers = [*workload.checkers, *([WithCircumstances(LastValues())] if reads_keys else [])]
     if workload.name != "lock":  # it has nothing to read, and its final acquire is a write
-        checkers += [ReadBack(limit_ns), StuckKeys(must_write=True)]
+        checkers += [ReadBack(limit_ns), StuckKeys()]
     variant = replace(variant, carry=writes)
-    if clients.rules.follows_each_operation:
-        may_lag = read_limits.may_be_stale
-        kinds = kinds_of_shipped(workload.name, workload.options, variant.methods, may_lag=may_lag)
-        if deletes and workload.name == "register":
-            kinds.append(Kind(SPARE_DELETE, is_tried_again=True))
-        checkers += [WorksAgain(kinds, limit_ns), Accounts(workload.name, kinds)]
-        variant = _trying_again(variant, kinds, limit_ns)
+    may_lag = read_limits.may_be_stale
+    kinds = kinds_of_shipped(workload.name, workload.options, variant.methods, may_lag=may_lag)
+    if deletes and workload.name == "register":
+        kinds.append(Kind(SPARE_DELETE, is_tried_again=True))
+    checkers += [WorksAgain(kinds, limit_ns), Accounts(workload.name, kinds)]
+    variant = _trying_again(variant, kinds, limit_ns)
     last_reads = ending(final, known, threads, read_limits, reads_keys=reads_keys)
     # In a joint run, its steps must not wait for the threads of the other workloads.
     own_threads = range(clients.first, max(threads.stop, clients.first + clients.threads))
@@ -542,16 +510,14 @@ def _needs_trace(checker: Checker) -> bool:
     return getattr(checker, "needs_trace", False)
 
 
-def node_checkers(
-    limits: RecoveryLimits, *, may_exit: bool, rules: Rules = NEWEST_RULES
-) -> list[Checker]:
+def node_checkers(limits: RecoveryLimits, *, may_exit: bool) -> list[Checker]:
     """Return the checkers of what the nodes of any system do."""
     return [
         CrashFacts(),
         *([] if may_exit else [WithCircumstances(UnexpectedExits())]),
         WithCircumstances(LoggedErrors()),
         Assertions(),
-        WithCircumstances(Rejoin(limits.rejoin_ns, doubts_repairs=rules.accepts_narrowly)),
+        WithCircumstances(Rejoin(limits.rejoin_ns)),
     ]
 
 
@@ -570,20 +536,18 @@ def _with_hooks(
     """
     load = workload.generator if variant.load is None else variant.load(workload.options)
     if variant.checker is not None:
-        load = with_large_values(load, workload.name, clients.rules, is_joint=clients.is_joint)
+        load = with_large_values(load, workload.name, is_joint=clients.is_joint)
     methods = frozenset() if clients.first else clients.methods
     compares = "local_state" in methods and nodes > 1
     checkers: list[Checker] = [NodeAgreement(clients.nodes)] if compares else []
     if "newest_revision" in methods:
         checkers.append(WithCircumstances(Revisions()))
     clients = replace(clients, readers=0 if reads is None else nodes)
-    spares = methods if checkers else frozenset()
-    if clients.rules.reads_back:
-        spares = _spare_methods(workload.name, clients)
-        # The ending has a thread at each node, also where the load has fewer.
-        clients = replace(
-            clients, period=clients.period or max(clients.threads + clients.readers, nodes)
-        )
+    spares = _spare_methods(workload.name, clients)
+    # The ending has a thread at each node, also where the load has fewer.
+    clients = replace(
+        clients, period=clients.period or max(clients.threads + clients.readers, nodes)
+    )
     threads = range(clients.first, clients.first + clients.threads)
     beside = on_threads(range(threads.stop, threads.stop + nodes), readers(reads, clients.slower))
     epilogue = [variant.epilogue or workload.epilogue, *([{"f": COMPARE}] if compares else [])]
@@ -592,7 +556,7 @@ def _with_hooks(
         client=SystemClient(
             partial(carry_with_comparison, variant.carry), timeouts, clients=clients
         ),
-        generator=on_threads(threads, with_spares(load, spares, clients.rules) if spares else load),
+        generator=on_threads(threads, with_spares(load, spares) if spares else load),
         readers=workload.readers if reads is None else beside,
         epilogue=on_threads([clients.first], epilogue),
         checkers=(*workload.checkers, *checkers),

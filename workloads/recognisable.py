@@ -9,7 +9,6 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from cluster.rules import Rules
 from harness.generator import PENDING, Answer, Context, Generator, Generatorish, generator
 from harness.generator.base import Wrapper
 from harness.history.operation import Operation
@@ -26,21 +25,14 @@ _BASES: Final = {
     "append": 500_000,
     "watch": 600_000,
 }
-_BASE_OF_PROMISES: Final = 700_000
+BASE_OF_PROMISES: Final = 700_000
 _DIGITS: Final = 6
 
 
-def value_base(rules: Rules) -> int:
-    """Return what is added to the unique numbers of a promise under these `rules`."""
-    return _BASE_OF_PROMISES if rules.has_large_values else 0
-
-
-def with_large_values(
-    load: Generatorish, workload: str, rules: Rules, *, is_joint: bool
-) -> Generatorish:
+def with_large_values(load: Generatorish, workload: str, *, is_joint: bool) -> Generatorish:
     """Return the `load` of a shipped workload with its values in their range."""
     is_moved = is_joint and workload == "set"  # by `workloads.joint`
-    if not rules.has_large_values or workload not in _BASES or is_moved:
+    if workload not in _BASES or is_moved:
         return load
     return _Raised(generator(load), _BASES[workload])
 

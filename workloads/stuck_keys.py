@@ -32,9 +32,8 @@ class KeyWrites:
     A key is stuck if it takes no write for `limit_ns`.
     """
 
-    def __init__(self, carry: Carry, limit_ns: int, *, always: bool = False) -> None:
-        """With `always`, the newest key is written if none is in doubt."""
-        self._carry, self._limit_ns, self._always = carry, limit_ns, always
+    def __init__(self, carry: Carry, limit_ns: int) -> None:
+        self._carry, self._limit_ns = carry, limit_ns
         self._taken: dict[Any, bool] = {}
         """Keys that took a write -> whether they took their last."""
         self._values = count(_FIRST_VALUE)
@@ -43,7 +42,7 @@ class KeyWrites:
         """A key that has taken a write of ``write-again``, and the node."""
 
     def epilogue(self) -> Generator:
-        """Return the generator of ``write-again``, which is left out if no key is in doubt."""
+        """Return the generator of ``write-again``, which is left out if no key took a write."""
         return numbered(lambda done: {"f": WRITE_AGAIN} if not done and self._doubted() else None)
 
     async def __call__(self, caller: NodeCaller, operation: Operation) -> Any:
@@ -61,7 +60,7 @@ class KeyWrites:
 
     def _doubted(self) -> list[Any]:
         doubted = [key for key, taken in self._taken.items() if not taken][:KEYS_MAX]
-        return doubted or ([*self._taken][-1:] if self._always else [])
+        return doubted or [*self._taken][-1:]
 
     async def _write_again(self, caller: NodeCaller) -> dict[str, Any]:
         """Write the keys in doubt until all have taken it, or the limit is over.

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from cluster.requests import BAD_REPLY
-from cluster.rules import FIRST, NEWEST_RULES, Rules
 from cluster.trace import Fault, Stopped
 from cluster.worlds.run_signals import RunSignals, signals_of
 from cluster.worlds.world import Mailbox, World
@@ -74,11 +73,10 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     slower: int = 1
     settle_ns: int = 0
     is_joint: bool = False
-    rules: Rules = NEWEST_RULES
     signals: RunSignals | None = None
 
 
-_PLAIN = Clients(rules=Rules(FIRST))
+_PLAIN = Clients()
 
 
 class Unsuccessful(Exception):
@@ -151,7 +149,6 @@ class NodeCaller:
         self._clients = clients
         self._thread = process % (clients.period or clients.threads + clients.readers)
         self._is_reader = self._thread >= clients.threads
-        self._is_timed_reader = self._is_reader and clients.rules.spares_slow_readers
         self._was_refused = False
         self.tried = tried
         self.world = world
@@ -172,11 +169,6 @@ class NodeCaller:
     def is_final(self) -> bool:
         """Whether the load is over."""
         return self._timeouts.is_final
-
-    @property
-    def reads_back(self) -> bool:
-        """See `Rules.reads_back`."""
-        return self._clients.rules.reads_back
 
     @property
     def all_nodes_read(self) -> bool:
@@ -274,11 +266,10 @@ class NodeCaller:
         reply = await connection.invoke(method, arguments, timeout_ns)
         took_ns = self._now_ns() - began_ns
         self._timeouts.record(self.node, took_ns, succeeded=reply.status == "ok")
-        if self._clients.rules.reads_back:
-            self._note_call(reads=reads, succeeded=reply.status == "ok")
+        self._note_call(reads=reads, succeeded=reply.status == "ok")
         if reply.status == "ok":
             self.tried.succeeded(self.node)
-            if self._is_timed_reader and took_ns < short_ns:
+            if self._is_reader and took_ns < short_ns:
                 self.tried.quick.add(self.node)
             return reply.value
         if reply.code == BAD_REPLY:
@@ -293,8 +284,6 @@ class NodeCaller:
     def _is_impatient(self) -> bool:
         if not self._is_reader or self.is_final:
             return False
-        if not self._is_timed_reader:
-            return True
         # A node that has never answered quickly may just be slow, and a single one has no stand-in.
         return self.node in self.tried.quick and len(self._clients.nodes) > 1
 
@@ -315,7 +304,7 @@ class NodeCaller:
 
     def _now_ns(self) -> int:
         """Return the time, which only the timeouts of readers and final operations depend on."""
-        return self.world.now_ns() if self.is_final or self._is_timed_reader else 0
+        return self.world.now_ns() if self.is_final or self._is_reader else 0
 
     def close(self) -> None:
         """Close the connection."""

@@ -12,7 +12,6 @@ from typing import Any
 
 import msgspec
 
-from cluster.rules import Rules
 from harness.generator import (
     PENDING,
     SECOND_NS,
@@ -84,12 +83,11 @@ def readers(reads: Generatorish, slower: int = 1) -> Generator:
 
 class _WithSpares(Wrapper, frozen=True):
     """`number` counts the spare operations. Each round of `steps` has a key of its own, so that a
-    node which misses a delete keeps the key. The last delete is that of the key `lag` rounds back.
+    node which misses a delete keeps the key. The last delete is that of the key `_LAG` rounds back.
     """
 
     inner: Generator
     steps: tuple[str, ...]
-    lag: int
     number: int = 0
 
     def operation(self, context: Context) -> Answer:
@@ -97,23 +95,23 @@ class _WithSpares(Wrapper, frozen=True):
         if process is not None and context.random.below(_SPARES_AMONG) < len(self.steps):
             key, step = divmod(self.number, len(self.steps))
             f = self.steps[step]
-            key = max(0, key - self.lag) if step == len(_LIFE_OF_A_KEY) - 1 else key
+            key = max(0, key - _LAG) if step == len(_LIFE_OF_A_KEY) - 1 else key
             value = {SPARE_WRITE: [f"spare{key}", self.number], SPARE_DELETE: [f"spare{key}"]}
             spare = Operation(time_ns=context.time_ns, process=process, f=f, value=value.get(f))
-            return spare, _WithSpares(self.inner, self.steps, self.lag, self.number + 1)
+            return spare, _WithSpares(self.inner, self.steps, self.number + 1)
         answer = self.inner.operation(context)
         if answer is None or answer is PENDING:
             return answer
-        return answer[0], _WithSpares(answer[1], self.steps, self.lag, self.number)
+        return answer[0], _WithSpares(answer[1], self.steps, self.number)
 
 
-def with_spares(load: Generatorish, methods: Collection[str], rules: Rules) -> Generator:
+def with_spares(load: Generatorish, methods: Collection[str]) -> Generator:
     """Return `load` with overwrites and deletes of spare keys and reads of the revision, as far as
     a client with `methods` has them.
     """
     steps = _LIFE_OF_A_KEY if {"write", "delete"} <= {*methods} else ()
     reads = (REVISION,) if "newest_revision" in methods else ()
-    return _WithSpares(generator(load), (*steps, *reads), _LAG if rules.compares_at_calm else 0)
+    return _WithSpares(generator(load), (*steps, *reads))
 
 
 def set_load(options: Mapping[str, Any]) -> Generator:

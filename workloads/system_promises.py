@@ -25,17 +25,16 @@ from harness.checkers.objects.last_balances import LastBalances
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.objects.watch import Watch
 from harness.errors import UserMistake, allowed_names
-from workloads.drain import AcknowledgedQueue, DrainedQueue
+from workloads.drain import AcknowledgedQueue
 from workloads.jobs import AtLeastOnce, ExactlyOnce
 from workloads.promise.checker import PromiseChecker
 from workloads.promise.definition import define
 
 Promises = Mapping[str, Callable[[], Checker]]
 
-CONSTANT_TOTAL: Final[Promises] = {"constant-total": partial(Bank, 0, negative_balances=True)}
 
 PROMISES: Final[Mapping[str, Promises]] = {
-    "bank": {"durable": LastBalances, **CONSTANT_TOTAL},
+    "bank": {"durable": LastBalances, "constant-total": partial(Bank, 0, negative_balances=True)},
     "counter": {"linearizable": CounterSums},
     "jobs": {
         "exactly-once": partial(PromiseChecker, define(ExactlyOnce)),
@@ -44,7 +43,7 @@ PROMISES: Final[Mapping[str, Promises]] = {
     "lock": {"fencing-tokens": FencedWrites},
     "queue": {
         "linearizable": partial(LinearizableObject, "queue"),
-        "at-least-once": partial(DrainedQueue, redelivers=True),
+        "at-least-once": AcknowledgedQueue,
     },
     "register": {"linearizable": partial(Linearizability, "register"), "durable": DurableRegisters},
     "set": {
@@ -63,15 +62,13 @@ MAY_BE_STALE: Final = ("durable", "at-least-once")
 """The promises under which data may take ``settle_s`` to show."""
 
 
-def with_newest_rules(workload: str, promise: str, checker: Checker) -> Checker:
-    """Return the `checker` of a promise as it is with `Rules.reads_back`."""
+def with_further_rules(workload: str, promise: str, checker: Checker) -> Checker:
+    """Return the `checker` of a promise with the rules for what its model leaves unjudged."""
     match workload, promise:
         case "append", _:
             return WithRule(checker, lists_at_each_node)
         case "bank", _:
             return WithRule(checker, balances_within_reach)
-        case "queue", "at-least-once":
-            return AcknowledgedQueue()
         case "register", "linearizable":
             return WithRule(checker, mismatches_are_true)
         case "set", "durable":

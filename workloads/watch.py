@@ -56,17 +56,6 @@ async def carry(caller: NodeCaller, operation: Operation) -> Any:
     return got
 
 
-async def carry_by_first_rules(caller: NodeCaller, operation: Operation) -> Any:
-    """Like `carry`, for runs in which no checker asks about compactions."""
-    if operation.f == "compact":
-        await caller.ask("compact", reads=True)
-        return None
-    value = await carry(caller, operation)
-    if operation.f == "watch" and caller.is_final:
-        value.pop("compacted", None)
-    return value
-
-
 async def _next_events(caller: NodeCaller, after: int) -> dict[str, Any]:
     """Ask once. If the changes were compacted, the watcher goes on after the compaction."""
     answer = await caller.ask("watch", PREFIX, after, reads=True)
@@ -93,10 +82,9 @@ def _is_event(event: Any) -> bool:
 
 async def _all_events(caller: NodeCaller, newest: int) -> dict[str, Any]:
     """Watch until revision `newest`, from the beginning: a node may have lost events that it once
-    sent. Under earlier rules, a watcher that is not yet there only goes on.
+    sent.
     """
-    goes_on = caller.watched < newest and not caller.reads_back
-    after = caller.watched = caller.watched if goes_on else 0
+    after = caller.watched = 0
     events: list[Any] = []
     told: dict[str, int] = {}
     waited_ns = 0

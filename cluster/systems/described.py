@@ -128,7 +128,6 @@ class DescribedService(Service):
             options=self.options,
             value_bytes=self.value_bytes,
             slow=self.slow,
-            probes_login=self._probes_login,
         )
 
     def prepare(self, node: Node) -> None:

@@ -57,7 +57,6 @@ class HttpClient:
             import httpx  # noqa: PLC0415 - an extra, and slow to import
 
         self._life_of_node = getattr(node, "_life", None)
-        self._has_earlier_replies = getattr(node, "_has_earlier_replies", False)
         self._not_sent = (httpx.ConnectError, httpx.ConnectTimeout)
         self._http = httpx.Client(
             base_url=httpx.URL(scheme="http", host=node.address, port=port or node.port),
@@ -99,14 +98,11 @@ class HttpClient:
         if answers and reply.status_code in answers:
             return answers[reply.status_code]
         if reply.is_success:
-            if self._has_earlier_replies and not lines:
-                return _decoded(reply)
             return self._result_of(reply, life, _rows(reply) if lines else _json_lines(reply))
         words = f"{method} {path}: {reply.status_code} {reply.text[:_BODY_SHOWN]}"
         if reply.status_code not in self.refusals:
             raise UnknownOutcome(words)
-        is_missing = reply.status_code in self.missing and not self._has_earlier_replies
-        raise Missing(words) if is_missing else Fail(words)
+        raise Missing(words) if reply.status_code in self.missing else Fail(words)
 
     def _result_of(self, reply: httpx.Response, life: object, lines: list[Any] | None) -> Any:
         """Return the body of a success whose request began in this `life` of the node."""

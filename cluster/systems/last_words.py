@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 
 from cluster.backtraces import TRACEBACK, Crash, crash_behind, is_caught, last_uncaught, members_of
 from cluster.telling_line import (
-    NODE_EVENT,
     failure_told,
     is_crash,
     telling_line,
@@ -37,7 +36,7 @@ _BROKEN: Final = (
     r"(?:clos(?:e|ed|ing)|lost|loss|reset|refused|abort|broken|terminat|fail|error|exception"
     r"|drop|ended|expired|bad|dead|hang up|shut ?down)"
 )
-_CONNECTION_ERRORS: Final = (
+_OUTAGES: Final = (
     rf"\b{_LINK}\b.{{0,80}}\b{_BROKEN}",
     rf"\b(?!error|exception){_BROKEN}\w*(?: \w+){{0,3}} {_LINK}\b",
     r"\b(?:no|invalid) connection\b|\bnot connected|\bdisconnect|\bconnect (?:\w+ )?(?:fail|e[rx])",
@@ -46,10 +45,6 @@ _CONNECTION_ERRORS: Final = (
     r"\beof\b|end of (?:file|stream)|incomplete read|no route to host|is unreachable",
     r"\be(?:conn(?:reset|refused|aborted)|pipe|timedout|(?:host|net)unreach)\b",
     r"code\W+unavailable|(?:to|from) the backend|(?:send data to|receive data from) server",
-)
-_CONNECTION_ERROR: Final = re.compile("|".join(_CONNECTION_ERRORS), re.IGNORECASE)
-_OUTAGES: Final = (
-    *_CONNECTION_ERRORS,
     # How clients name a broken connection, and their last try at it.
     r"\b(?:connect\w*|network|amqp|read|write|remote protocol) (?:error|exception|failure)",
     r"\bclosed?\b|\bnot open\b|isn't writeable|\bbad conn|from the pool|interface error: \(0,",
@@ -68,17 +63,14 @@ _CHILD_IS_DEAD: Final = re.compile(
     r"|\bsigkill\b|signal:? (?:9|killed)|process (?:pool|lookup)|no such process",
     re.IGNORECASE,
 )
-_MISTAKE: Final = re.compile(
-    r"\b(?:Attribute|Type|Name|Key|Index|UnboundLocal|Assertion|Reference)Error\b|NullPointer"
-)
-"""Such an error may name a connection, but it is about the code that handles one."""
 _BUG: Final = re.compile(
-    rf"{_MISTAKE.pattern}|\b(?:Value|NoMethod|ZeroDivision)Error\b|IllegalArgument"
+    r"\b(?:Attribute|Type|Name|Key|Index|UnboundLocal|Assertion|Reference)Error\b|NullPointer"
+    r"|\b(?:Value|NoMethod|ZeroDivision)Error\b|IllegalArgument"
     r"|[Aa]ssertion\b.*\bfailed|runtime error: |(?:closed|nil) channel|index out of bounds"
     r"|on a `None` value|undefined value|PRECONDITION_FAILED|unknown delivery tag"
     r"|^Fatal Python error: "
 )
-"""The same in all languages. Earlier rules knew only `_MISTAKE`."""
+"""Such an error may name a connection, but it is about the code that handles one."""
 _PLACE: Final = re.compile(r"[\w./-]+\.[a-z]{1,4}(?::| line )\d+")
 """The name of a source file says nothing about an error."""
 _UNRETRIEVED: Final = re.compile(
@@ -158,15 +150,6 @@ def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:
     patterns = [_OUTAGE, _CHILD_IS_DEAD] if of_child else [_OUTAGE]
     told = [_BETWEEN_WORDS.sub(" ", _PLACE.sub("", one)) for one in errors if not _BUG.search(one)]
     return any(pattern.search(words) for pattern in patterns for words in told)
-
-
-def blamed_connection(output: str) -> bool:
-    """Return whether earlier rules took the error for a broken connection or a timeout."""
-    error = _error_in(output)
-    below = output.rpartition(error)[2] if error and error in output else ""
-    words = _BETWEEN_WORDS.sub(" ", error)
-    is_other = _MISTAKE.search(error) or NODE_EVENT in below
-    return bool(_CONNECTION_ERROR.search(words)) and not is_other
 
 
 def _error_in(output: str) -> str:

@@ -89,7 +89,7 @@ class MariaDB(Shipped):
             # Without a binary log others can read a transaction that a crash then loses.
             "log-bin": "binlog",
             "sync-binlog": 1,
-            **({"character-set-server": "utf8mb4"} if self._uses_utf8 else {}),
+            "character-set-server": "utf8mb4",
         }
 
     def ready(self, node: Node) -> None:  # type: ignore[override]  # plain methods are allowed

@@ -105,8 +105,7 @@ class PostgreSQL(Shipped):
         self.promises = {"append": _PROMISES[self.options["isolation"]]}
 
     def prepare(self, node: Node) -> None:
-        script = _PREPARE if self._uses_utf8 else _PREPARE.replace(" -E UTF8", "")
-        node.run(["sh", "-c", script, "sh", str(node.data)])
+        node.run(["sh", "-c", _PREPARE, "sh", str(node.data)])
 
     def command(self, node: Node) -> Sequence[str]:
         commit = f"synchronous_commit={self.options['synchronous_commit']}"

@@ -8,7 +8,6 @@ import re
 import sys
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 
 from cluster.masking.mask import Secrets
@@ -28,7 +27,6 @@ def secrets_around(
     *,
     kept: Collection[str] = (),
     with_shell: bool = True,
-    up_to_root: bool = True,
 ) -> Secrets:
     """Return the secrets of the shell, and of the files of variables here, in `folder`, and above
     both up to the root of their repository.
@@ -40,7 +38,7 @@ def secrets_around(
     words = {*re.findall(r"[\w.:/@+-]+", written), *re.findall(r"\w+", written)}
     variables = [*os.environ.items()] if with_shell else []
     variables += _variables_in(folders, words)
-    variables += _variables_in(_above(folders)) if up_to_root else ()
+    variables += _variables_in(_above(folders))
     in_paths = {part for path in (*folders, Path(sys.prefix)) for part in path.parts}
     listed = {value for name, value in variables if name in kept}
     others = [(name, value) for name, value in variables if value not in listed]
@@ -54,9 +52,7 @@ def kept_variables(system: object) -> list[str]:
     return [*(getattr(system, "keep_variables", None) or ()), *in_file]
 
 
-def secrets_of_system(
-    system: object, *, with_shell: bool = True, up_to_root: bool = True
-) -> Secrets:
+def secrets_of_system(system: object, *, with_shell: bool = True) -> Secrets:
     """Return all that is known to be secret before a system, or its class, starts a node."""
     kept = kept_variables(system)
     if deployment := deployment_in(system):
@@ -64,26 +60,23 @@ def secrets_of_system(
         kept += deployment.variables
         shown = {one.value for one in deployment.taken if one.is_stored} | {*deployment.containers}
         around = [*os.environ.items()] if with_shell else []
-        if up_to_root and deployment.files:
+        if deployment.files:
             folder = Path(deployment.files[0]).parent
             around += _variables_in(_above([folder]))
             shown |= {*folder.parts}
         others = [pair for pair in around if pair[0] not in kept]
         return secrets_of(system).joined(secrets_among(others, shown))
-    found = secrets_around(
-        *_source_of(system), kept=kept, with_shell=with_shell, up_to_root=up_to_root
-    )
+    found = secrets_around(*_source_of(system), kept=kept, with_shell=with_shell)
     return found.joined(Secrets(tuple(_described_passwords(system))))
 
 
-def secrets_in_simulation(system: object, *, up_to_root: bool = True) -> Secrets:
+def secrets_in_simulation(system: object) -> Secrets:
     """The same for guests, which do not see the shell, though a build may put its keys in a file.
 
     Its other values could match by chance, and would change a replay in another shell.
     """
-    secrets = partial(secrets_of_system, system, up_to_root=up_to_root)
-    keys = filter(is_generated, secrets().passwords)
-    return secrets(with_shell=False).joined(Secrets(tuple(keys)))
+    keys = filter(is_generated, secrets_of_system(system).passwords)
+    return secrets_of_system(system, with_shell=False).joined(Secrets(tuple(keys)))
 
 
 def secrets_of_start(

@@ -7,7 +7,7 @@ from contextvars import ContextVar
 
 from cluster.node_names import OWN, names_in, service_of
 from cluster.systems.compose.deployment import containers_of
-from cluster.systems.dependency import Dependency, dependency, may_name_database
+from cluster.systems.dependency import dependency, may_name_database
 from cluster.systems.system import Node, Service, System
 
 _ASKS_FOR_VARIABLES = ContextVar("asks_for_variables", default=False)
@@ -129,7 +129,4 @@ def make_services(system: System) -> dict[str, Service]:
     for service in further.values():
         service.options = system.options
         service.value_bytes, service.slow = system.value_bytes, system.slow
-        service._probes_login = system._probes_login  # noqa: SLF001 - not for users
-        if isinstance(service, Dependency):
-            service.database._uses_utf8 = system._uses_utf8  # noqa: SLF001 - as above
     return {**further, OWN: system}

@@ -39,8 +39,6 @@ class Node:
 
     _life: Callable[[], object] | None = None
     """For `HttpClient`: a value that changes with each crash; None while the node is down."""
-    _has_earlier_replies = False
-    """Whether `HttpClient` takes replies as in the earlier release whose run is repeated."""
 
     def __init__(
         self,
@@ -148,10 +146,6 @@ class Service(ABC):
     """The only random faults that may hit its nodes; None: all that the run has."""
     options: Mapping[str, Any] = {}
     """The options of the system, with the values of the run."""
-    _probes_login: bool = True
-    """Reprise turns it off in replays of earlier releases; see `Protocol`."""
-    _uses_utf8: bool = True
-    """The same, for the databases that ship."""
     value_bytes: int = 0
     """The option of this name: the size to which a client should pad what it stores."""
     slow: bool = False

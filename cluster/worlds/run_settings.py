@@ -38,5 +38,5 @@ def settings_of(world: World) -> RunSettings:
 
 
 def rules_of(world: World) -> Rules:
-    """Return the rules of `world`. Episodes of the reference cluster keep the first ones."""
+    """Return the rules of `world`. Steps for the reference cluster keep their first meaning."""
     return getattr(world, "rules", Rules(FIRST))

@@ -164,7 +164,6 @@ class Child(msgspec.Struct, frozen=True):
 
     number: int
     pid: int
-    name: str
     command: str
 
 

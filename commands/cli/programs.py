@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -46,6 +47,7 @@ def run(
     from cluster.systems.compose.loading import forget_deployments
     from commands.campaign.subjects.catalogue import subject_of
     from commands.campaign.subjects.single_run import prepare, run_seed
+    from harness.scenario import WORKLOAD_RULES
     from reports.loading import write_report
 
     given = {
@@ -63,6 +65,8 @@ def run(
     if subject_of(checked.system).needs_namespaces(checked.world) and os.geteuid() != 0:
         given |= {"accept": accept, "accept_all": accept_all}
         return load(_in_child("run", store=store, **given).data["run"])  # in a user namespace
+    if WORKLOAD_RULES in checked.options:
+        sys.stderr.write(f"reprise: {checked.rules.notice}\n")
     prepare(checked)
     summary = run_seed(checked, Store(Path(store)), start_time_now())
     if file and accept_all:

@@ -15,6 +15,8 @@ from commands.campaign.extras import require_encryption
 from commands.campaign.project.copies import ProgramCopy, choose_copy, listed
 from commands.campaign.repeating.interface import Conclusion, Job
 from commands.campaign.run.places import ignore
+from commands.campaign.run.replay import other_release
+from commands.campaign.shrink.descent import CannotShrink
 from commands.campaign.subjects.known_names import known_in
 from commands.cli.debugger_wait import wait_for_user
 from commands.cli.exit_codes import Exit
@@ -57,16 +59,29 @@ def carry_out(job: Job, work: Callable[[], Conclusion], *, json: bool, quiet: bo
     try:
         conclusion = work()
     except HarnessError as error:
+        if isinstance(error, CannotShrink | RunFailed):
+            _name_other_release(job.run)
         for line in job.copy.describe():
             print_notice(" ".join(line.split(maxsplit=1)))
         if job.copy.left_out and isinstance(error, RunFailed):
             raise UserMistake(f"{listed(job.copy.left_out)}, and the run failed: {error}") from None
         raise
+    if conclusion.summary.get("differs") != []:  # only an identical replay has an empty list
+        _name_other_release(job.run)
     code = conclude(conclusion, json=json, quiet=quiet, copy=job.copy)
     if conclusion.release is not None:
         wait_for_user()
         conclusion.release()
     return code
+
+
+def _name_other_release(run: RunFolder) -> None:
+    if made_by := other_release(run):
+        print_notice(
+            f"this run was made by {made_by}, and only that version of Reprise is sure to "
+            "repeat it exactly; this one repeats its faults under today's rules "
+            "(docs/earlier-releases.md)"
+        )
 
 
 def conclude(

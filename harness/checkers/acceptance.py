@@ -67,10 +67,6 @@ class Acceptance(msgspec.Struct, frozen=True):
     entries: Sequence[str] = ()
     weaknesses: Mapping[str, Sequence[Weakness]] = {}
     dependencies: frozenset[str] = frozenset()
-    is_narrow: bool = True
-    """Whether a loss after a repair needs an entry that says so, and an accepted assert may hide no
-    other; not in replays of older runs.
-    """
 
     def accepts_exit(self, ending: Stopped, nodes: Sequence[str], trace: Sequence[Event]) -> bool:
         """Return whether the cause for which a node has ended is accepted."""
@@ -97,7 +93,7 @@ class Acceptance(msgspec.Struct, frozen=True):
                 sightings.append(self._sighting(signed, faults if is_about_data else None))
                 if sightings[-1].is_accepted:
                     found["is_accepted"] = True
-                    if signed.hides and self.is_narrow and not sightings[-1].rough_entry:
+                    if signed.hides and not sightings[-1].rough_entry:
                         found.update(unchecked=signed.hides, blocks_pass=True)
         return [*dict.fromkeys(sightings)]
 
@@ -132,10 +128,8 @@ class Acceptance(msgspec.Struct, frozen=True):
 
     def _covering(self, signature: Cause, faults: frozenset[str]) -> list[str]:
         """Return the entries that accept `signature` after these `faults`."""
-        wanted = [_entry(signature, faults)]
-        if not self.is_narrow:
-            wanted.append(_entry(signature, faults - {REPAIR}))
-        return [one for one in self.entries if any(map(parse_entry(one).covers, wanted))]
+        wanted = _entry(signature, faults)
+        return [entry for entry in self.entries if parse_entry(entry).covers(wanted)]
 
 
 def _entry(signature: Cause, faults: frozenset[str]) -> Entry:

@@ -9,6 +9,9 @@ if the program has changed since it was last seen, and so many runs were clean t
 have shown with a chance of 95 %. Clean runs are compared with the rate of the same kind of run: a
 reproducer may fail every time, and the entry's search once in a thousand seeds.
 
+Another release may turn a reproducer into other runs, which miss the bug. So after an upgrade its
+clean runs count only once it has failed again.
+
 Causes belong to an entry, because two entries may test different programs.
 """
 
@@ -82,6 +85,10 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     reproducer: Sample = Sample()
     search: Sample = Sample()
     """Each sample has `hits` and `runs` of programs with the cause, and `clean` runs of others."""
+    release: str = ""
+    """The release of Reprise that has made the runs of `reproducer`."""
+    is_example_outdated: bool = False
+    """Whether the run of `example` is from before that release."""
     problem: str = ""
     """Why the reproducer gave no result in the last night."""
     marks: tuple[Mark, ...] = ()
@@ -93,6 +100,20 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     def signature(self) -> str:
         """The signature in words."""
         return self.example.signature
+
+    @property
+    def trusts_reproducer(self) -> bool:
+        """Whether its reproducer is known to show it with this `release`."""
+        return not self.is_example_outdated or self.reproducer.hits > 0
+
+    def with_release(self, release: str) -> KnownCause:
+        """Return it without the runs of its reproducer, if another release has made them.
+
+        A fixed cause keeps them, because they are the evidence of its fix.
+        """
+        if release == self.release or self.state == "fixed":
+            return self
+        return replace(self, release=release, is_example_outdated=True, reproducer=Sample())
 
     def is_accepted_by(self, accept: Sequence[str] | None) -> bool:
         """Return whether these lines accept it. Without lines to compare, it keeps its state."""
@@ -218,6 +239,7 @@ class _EntryNight:
             first_seen=self._moment(observation),
             last_seen=self._moment(observation),
             program=observation.program,
+            release=observation.release,
         )
         hashes = {observation.program.hash, observation.program.hash_of_parts}
         for whole in self._earlier:
@@ -230,6 +252,8 @@ class _EntryNight:
 
     def updated(self, cause: KnownCause) -> KnownCause:
         """Return `cause` after this night."""
+        if self._observations:
+            cause = cause.with_release(self._observations[-1].release)
         sightings = [
             (seen, observation)
             for observation in self._observations
@@ -281,6 +305,8 @@ class _EntryNight:
                 example_night=self._night,
                 example_options=observation.program.options,
                 reproducer=Sample(),
+                release=observation.release,
+                is_example_outdated=False,
             )
         seen, last = sightings[-1]
         hashes = [observation.program.hash for _, observation in sightings]
@@ -331,7 +357,7 @@ class _EntryNight:
         first = tries[0]
         has_missed = not any(stands_for(cause.example, seen) for seen in first.seen)
         is_outdated = first.program.differs_from(cause.program) or cause.signature in first.problems
-        return has_missed and is_outdated
+        return has_missed and (is_outdated or not cause.trusts_reproducer)
 
     def _not_seen(self, cause: KnownCause) -> KnownCause:
         tested = [part for part in self._observations if part.program.parts]
@@ -363,6 +389,8 @@ class _EntryNight:
 
 def _runs_of_reproducer(cause: KnownCause, observation: Observation) -> Sample | None:
     """Runs of a reproducer that was replaced tonight say nothing about its successor."""
+    if observation.release != cause.release and cause.state != "fixed":
+        return None  # the night was continued after an upgrade
     tried = observation.reproduced.get(cause.signature)
     return tried if tried and tried.source == cause.example.run else None
 
@@ -377,7 +405,8 @@ def _counted(cause: KnownCause, observation: Observation, hits: int) -> KnownCau
         if has_own_rate or (hits and own.source != search.source):
             search = Sample()
         # A search whose settings are not known matches any, see `harness.records.old_nights`.
-        is_comparable = search.source in ("", own.source) and own.budget_s >= search.budget_s
+        is_same_search = search.source in ("", own.source, own.former_source)
+        is_comparable = is_same_search and own.budget_s >= search.budget_s
         if hits or (search.hits and is_comparable):
             # An accepted cause with the same signature can hide this one in a run that passes.
             hidden = sum(seen.hits for seen in observation.seen if stands_for(cause.example, seen))
@@ -415,7 +444,7 @@ def _has_enough_clean_runs(cause: KnownCause) -> bool:
     of_search = needed_of_search(cause)
     if of_search is not None and cause.search.clean >= of_search:
         return True
-    return cause.reproducer.clean >= needed_of_reproducer(cause)
+    return cause.trusts_reproducer and cause.reproducer.clean >= needed_of_reproducer(cause)
 
 
 def _distinct(texts: Iterable[str]) -> tuple[str, ...]:

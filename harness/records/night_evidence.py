@@ -19,6 +19,7 @@ from harness.checkers.signature import NOT_STORED, Cause
 from harness.checkers.traits import Promise
 from harness.records.crash_causes import CAUSE_KINDS
 from harness.records.night_contents import Contents
+from harness.scenario import WORKLOAD_RULES
 
 
 class Commit(msgspec.Struct, frozen=True):
@@ -80,7 +81,7 @@ class Program(msgspec.Struct, frozen=True):
             names = [
                 name for name, part in self.parts.items() if other.parts.get(name, part) != part
             ]
-        if _without_folders(self.options) != _without_folders(other.options):
+        if _compared(self.options) != _compared(other.options):
             names.append("the entry's options")
         return names
 
@@ -146,6 +147,8 @@ class Sample(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     source: str = ""
+    former_source: str = ""
+    """What releases up to bb0d2ea6 called the same setting of a search."""
     runs: int = 0
     hits: int = 0
     clean: int = 0
@@ -161,6 +164,8 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """What one part of an entry's work has shown."""
 
     entry: str
+    release: str = ""
+    """See `harness.code_version.release`; empty up to 4a0aa0f5."""
     commit: Commit = Commit()
     program: Program = Program()
     accept: tuple[str, ...] | None = None
@@ -179,6 +184,11 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
 def digest(value: object) -> str:
     """Return a short hash of anything that JSON can hold."""
     return sha256(msgspec.json.encode(value, order="sorted")).hexdigest()[:12]
+
+
+def _compared(options: dict[str, Any]) -> object:
+    """An upgrade may add the version of the rules, or ask to remove it. That fixes no program."""
+    return _without_folders({name: options[name] for name in options if name != WORKLOAD_RULES})
 
 
 def _without_folders(value: object) -> object:

@@ -7,7 +7,6 @@ then judged by all checkers.
 from collections.abc import Callable
 from typing import Final
 
-from cluster.worlds.run_settings import rules_of
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.world import World
 from harness.checkers.acceptance import NOTHING_ACCEPTED, Acceptance
@@ -66,7 +65,7 @@ async def watch_for_failure(
 
 async def _pause(world: World, signals: RunSignals, pause_ns: int) -> None:
     """Sleep, but wake up when the run gets stuck: its ending need not wait for the same again."""
-    if signals.is_stuck or not rules_of(world).cuts_waits_short:
+    if signals.is_stuck:
         await world.sleep(pause_ns)
         return
     end_ns = world.now_ns() + pause_ns

@@ -7,7 +7,6 @@ from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from cluster.requests import BAD_REPLY, Reply
-from cluster.worlds.run_settings import rules_of
 from cluster.worlds.world import World
 from harness.checkers.run.node_agreement import NEVER_AT_REST, differences
 from harness.checkers.run.rejoin import broken_at
@@ -83,13 +82,12 @@ async def compare_nodes(world: World, limit_ns: int, *, writes: bool) -> dict[st
     `comparison`. With `writes` a write comes first.
     """
     end_ns = world.now_ns() + limit_ns
-    is_new, found = rules_of(world).compares_at_calm, dict[str, Any]()
+    found: dict[str, Any] = {}
     with connected(world, client_nodes(world)) as connections:
-        writers = [*connections.values()][: None if is_new else 1]
         while True:
             is_last = world.now_ns() >= end_ns
             if writes and not is_last:
-                writes = not await write_last(writers, limit_ns)
+                writes = not await write_last(connections.values(), limit_ns)
             replies = {
                 node: await connection.invoke("local_state", (), limit_ns)
                 for node, connection in connections.items()
@@ -99,6 +97,6 @@ async def compare_nodes(world: World, limit_ns: int, *, writes: bool) -> dict[st
                     raise WrongAnswer(reply.message)
             before, found = found, comparison(replies)
             if is_last or not (found["silent"] or found["differing"]):
-                is_moving = is_new and keep_changing(before, found)
+                is_moving = keep_changing(before, found)
                 return {**found, NEVER_AT_REST: True} if is_moving else found
             await world.sleep(AGAIN_NS)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import cast
 
-from cluster.worlds.run_settings import rules_of
 from cluster.worlds.world import Child, Programs
 from nemesis.episodes.course import Course
 from nemesis.episodes.faults import Faults
@@ -42,15 +41,11 @@ class ChildSteps:
                 for child in choose(children) if children else ():
                     if world.kill_child(node, child):
                         self._faults.note([node])
-                        self._course.saw(f"{self._name(child)} of {node} was killed")
+                        name = f"child {child.number} ({child.command})"
+                        self._course.saw(f"{name} of {node} was killed")
                         return True
             return False
 
         if has_struck := await wait_until(self._world, has_killed, REACTION_NS):
             await self._world.sleep(REACTION_NS)
         return has_struck
-
-    def _name(self, child: Child) -> str:
-        if rules_of(self._world).lists_places:
-            return f"child {child.number} ({child.command})"
-        return f"the process {child.name}"

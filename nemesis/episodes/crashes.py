@@ -56,7 +56,7 @@ class Crashes:
         await self._arm(nodes, how)
         operation, pattern, number = step
         is_done, is_torn = when != "before", when == "during"
-        is_power, counts_opens = how == "power", rules_of(self._faults.world).lists_places
+        is_power, counts_opens = how == "power", rules_of(self._faults.world).counts_opens
         crash = DiskCrash(operation, pattern, int(number), is_done, is_power, is_torn, counts_opens)
         for node in nodes:
             await cast("DiskCrashes", self._world).arm_disk(node, crash)
@@ -91,7 +91,7 @@ class Crashes:
         await wait_until(self._faults.world, all_struck, limit_ns, _POLL_NS)
         armed, is_on_disk = self._armed, not self._pattern
         await self.disarm()
-        if is_on_disk and rules_of(self._faults.world).lists_places:
+        if is_on_disk:
             # A client may learn of a crash before the end of the process is noticed.
             crashed_at = cast("DiskCrashes", self._world).crashed_at
             struck |= {node: step for node in armed if (step := crashed_at(node))}

@@ -23,8 +23,8 @@ class Cut(NamedTuple):
 class Cuts:
     """Each node is in the last cut that named it, until it is restored.
 
-    A cut that `stays_whole` holds all its nodes until the last one is restored. Stored runs need
-    that rule to replay exactly.
+    A cut that `stays_whole` holds all its nodes until the last one is restored. See
+    `Rules.restores_singly`.
     """
 
     def __init__(self, *, stays_whole: bool) -> None:

@@ -14,7 +14,6 @@ import msgspec
 from cluster.ledger import LedgerRecord, legible
 from cluster.node_names import OWN, service_of
 from cluster.worlds.disks.file_kinds import is_of_kind, kind_of_path
-from cluster.worlds.run_settings import rules_of
 from cluster.worlds.world import Programs
 from harness.checkers.run.episode_facts import FILES_AWAITED, INSTALLED, INSTALLS
 from harness.generator import SECOND_NS
@@ -54,7 +53,7 @@ class InstallWatch:
     ) -> None:
         self._faults, self._course, self._replicas, self._places = faults, course, replicas, places
         self._world = cast("Programs", faults.world)
-        self._is_on = rules_of(faults.world).compares_at_calm
+        self._is_on = isinstance(faults.world, Programs)
         self._hint = cast("Any", faults.world).system.snapshot_received if self._is_on else ""
         self._has_ledgers = "disk-ledger" in faults.world.capabilities
         self._absences: dict[str, _Absence] = {}

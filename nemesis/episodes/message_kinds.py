@@ -121,26 +121,3 @@ def _purpose_of(group: Group, words: tuple[str, ...]) -> Purpose:
     if any(map(_READ.fullmatch, [*words[:1], *group.telling[:1]])):
         return Purpose.READ
     return Purpose.WORK if len(requests) > 1 else Purpose.TAKING
-
-
-def kinds_by_beginning(sample: Sequence[Message]) -> list[Kind]:
-    """Return the kinds in `sample` without `Rules.reads_whole_messages`: a message is known by the
-    longest beginning that it shares with another one.
-    """
-
-    def beginnings(message: Message) -> list[MessagePoint]:
-        sizes = range(len(message.words), -1, -1)
-        after = not message.is_answer
-        return [MessagePoint(message.receiver, message.words[:size], after) for size in sizes]
-
-    shared = Counter(point for message in sample for point in beginnings(message))
-    points = Counter(
-        next(point for point in beginnings(message) if shared[point] > 1 or not point.words)
-        for message in sample
-    )
-    # A single message shares its beginning with a longer kind, at which its crash would come.
-    return [
-        Kind(repr(point), point, count)
-        for point, count in points.items()
-        if count > 1 or not point.words
-    ]

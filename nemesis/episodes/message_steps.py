@@ -8,7 +8,6 @@ from typing import Final, cast
 from cluster.node_names import by_service, service_of
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.message_points import Message, MessagePoint
-from cluster.worlds.run_settings import rules_of
 from cluster.worlds.run_signals import outage
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import (
@@ -26,7 +25,6 @@ from nemesis.episodes.message_kinds import (
     Purpose,
     calls_statement,
     is_enough,
-    kinds_by_beginning,
     kinds_in,
 )
 from nemesis.episodes.message_turns import KINDS_MAX, LearnedMessages, SingleTurns, early_number
@@ -61,11 +59,7 @@ class MessageSteps:
     async def watch_messages(self, nodes: list[str]) -> None:
         """Learn which messages the nodes send, if this machine can show them."""
         sample = await self._sample(nodes, SAMPLE_NS, SAMPLE_MIN)
-        self._messages.see(
-            kinds_in(sample)
-            if rules_of(self._world).reads_whole_messages
-            else kinds_by_beginning(sample)
-        )
+        self._messages.see(kinds_in(sample))
         self._has_messages = bool(sample)
 
     async def _sample(self, nodes: list[str], time_ns: int, least: int) -> list[Message]:
@@ -73,15 +67,10 @@ class MessageSteps:
         world = cast("MessageCrashes", self._world)
         sample: list[Message] = []
         end_ns = self._world.now_ns() + self._work_ns
-        may_prolong = rules_of(self._world).reads_whole_messages
+        may_prolong = True
         try:
             while self._world.now_ns() < end_ns:
-                seen = await world.sample_messages(nodes, time_ns)
-                sample += (
-                    seen
-                    if rules_of(self._world).reads_whole_messages
-                    else [one._replace(request=()) for one in seen]
-                )
+                sample += await world.sample_messages(nodes, time_ns)
                 if len(sample) >= SAMPLE_MIN and not self._faults.elsewhere:
                     break  # only a service among others gets a crash for every kind
                 if may_prolong and all(one.is_answer for one in sample):

@@ -64,8 +64,7 @@ def _kind_of(event: Operation) -> str:
 class Refusals:
     """Follows the operations that began since `count_from`."""
 
-    def __init__(self, *, has_jobs: bool = False, by_operation: bool = False) -> None:
-        self._by_operation = by_operation
+    def __init__(self, *, has_jobs: bool = False) -> None:
         self._has_jobs = has_jobs
         self._since_ns = 0
         self._invoked_ns: dict[int, int] = {}
@@ -111,7 +110,7 @@ class Refusals:
                 self._writing.add(event.node)
         # The only kind of write of a workload that runs alone is among the writes already.
         is_one_of_several = Refused("writes") in asked and workload_of(event.f)
-        if self._by_operation and not kind and (is_one_of_several or f == "dequeue"):
+        if not kind and (is_one_of_several or f == "dequeue"):
             asked.append(Refused("operation", event.f))
         if f == "write" and event.node in self._writing:  # a follower refuses every key
             asked.append(Refused("key", str(event.value[0])))

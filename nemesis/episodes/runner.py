@@ -15,7 +15,7 @@ from cluster.requests import Request
 from cluster.worlds import time_spent
 from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.look import Looks
-from cluster.worlds.run_settings import rules_of, settings_of
+from cluster.worlds.run_settings import settings_of
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import (
@@ -93,8 +93,7 @@ class EpisodeNemesis(ListedNemesis):
         await super().setup(world)
         settings = settings_of(world)
         if settings.recovery_ns:
-            by_operation = rules_of(world).follows_each_operation
-            self._refusals = Refusals(has_jobs=settings.has_jobs, by_operation=by_operation)
+            self._refusals = Refusals(has_jobs=settings.has_jobs)
 
     def _see(self, event: Operation) -> None:
         self._clients.see(event)
@@ -174,7 +173,7 @@ class _Runner:
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
-        if ENTRY in value and rules_of(self._world).lists_places:
+        if ENTRY in value and isinstance(self._world, Programs):
             await self.places.begin()
         while self._course.coming:
             text = self._course.coming.popleft()
@@ -206,7 +205,7 @@ class _Runner:
         return 0 < self._end_ns < self._world.now_ns() or self._signals.has_failed
 
     def _note_cut(self) -> None:
-        if rules_of(self._world).cuts_waits_short:
+        if isinstance(self._world, Programs):  # only their searches count the entries that are done
             self._course.done["is_cut_short"] = True
 
     async def _step(self, verb: str, *words: str) -> None:
@@ -560,9 +559,9 @@ class _Runner:
             open_ns = REACTION_NS
 
     async def sleep(self, time_ms: str) -> None:
-        """Wait. A long outage has a thin load, and ends when the run makes no more faults."""
+        """Wait. A program's long outage has a thin load, and ends with the faults of the run."""
         world, time_ns = self._world, int(time_ms) * MS_NS
-        if time_ns < LONG_OUTAGE_NS or not rules_of(world).cuts_waits_short:
+        if time_ns < LONG_OUTAGE_NS or not isinstance(world, Programs):
             await world.sleep(time_ns)
             return
         ends_early = wait_until(world, self._makes_no_more_faults, time_ns)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from cluster.worlds.run_settings import rules_of, settings_of
+from cluster.worlds.run_settings import settings_of
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.time_spent import BACKLOG
 from harness.generator import SECOND_NS
@@ -37,14 +37,13 @@ class WorkSteps:
         """Let clients go as fast as they can, until so many operations have succeeded, a node
         has ended, or a disk has begun to return errors.
         """
-        clients, world, faults = self._clients, self._world, self._faults
+        clients, faults = self._clients, self._faults
         clients.count_from(self._world.now_ns())
-        ends_early = rules_of(world).lists_places
         # An error that came before this burst must not end it, nor every later one.
-        awaits_error = ends_early and not faults.with_errors()
+        awaits_error = not faults.with_errors()
 
         def is_over() -> bool:
-            if (ends_early and faults.has_ended()) or (awaits_error and faults.with_errors()):
+            if faults.has_ended() or (awaits_error and faults.with_errors()):
                 return True
             return clients.writes + clients.reads >= int(count)
 
@@ -67,7 +66,7 @@ class WorkSteps:
             self._only_read()
             polling = self._while_it_progresses(end_ns)
             # Several reads share the thin load, and could not show their progress in time.
-            is_thin = rules_of(world).polls_thinly and self._awaited() == 1
+            is_thin = self._awaited() == 1
             await (outage(world, polling, BACKLOG) if is_thin else polling)
             # The load of a shrunk run may have no reads left.
             return self._is_done() or not any(one.answers for one in signals.backlogs)

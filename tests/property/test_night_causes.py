@@ -113,6 +113,56 @@ def test_a_reproducer_has_a_rate_of_its_own():
     assert states(FOUND, reproduced(1, "b", clean=few)) == "new open"
 
 
+def upgraded(observation):
+    return replace(observation, release="next")
+
+
+MEASURED = [FOUND, reproduced(0, "a", hits=5)]
+
+
+@pytest.mark.parametrize(
+    ("before_the_edit", "state"),
+    [
+        pytest.param([], "open", id="not run"),
+        pytest.param(upgraded(reproduced(1, "a", clean=9)), "open", id="it misses now"),
+        pytest.param(upgraded(reproduced(1, "a", hits=5)), "fixed", id="measured again"),
+        pytest.param(upgraded(searched(1, "a", hits=1)), "fixed", id="replaced"),
+        pytest.param(
+            [reproduced(1, "a", hits=5), upgraded(searched(1, "a", clean=1))],
+            "open",
+            id="upgraded during the night",
+        ),
+    ],
+)
+def test_after_an_upgrade_a_reproducer_counts_only_once_it_has_failed_again(before_the_edit, state):
+    """The new release may miss the bug, and the edit may have nothing to do with it."""
+    edited = upgraded(reproduced(2, "b", clean=900))
+
+    assert states(MEASURED, before_the_edit, edited) == f"new open {state}"
+
+
+def test_after_an_upgrade_the_search_can_still_prove_a_fix():
+    """That is the evidence of a cause without a reproducer."""
+    assert states(MEASURED, upgraded(searched(1, "b", clean=NEEDED))) == "new fixed"
+    assert states(MEASURED, upgraded(searched(1, "b", clean=NEEDED - 1))) == "new open"
+
+
+def test_an_upgrade_keeps_a_fix_and_its_evidence():
+    """The page still shows the runs that have proved it."""
+    fixed, later = reproduced(1, "b", clean=9), upgraded(reproduced(2, "b", clean=2))
+
+    [cause] = [*memories(MEASURED, fixed, later)][-1].causes
+
+    assert (cause.state, cause.reproducer.hits, cause.reproducer.clean) == ("fixed", 5, 11)
+
+
+def test_the_version_of_the_rules_is_no_change_of_the_program():
+    """An old scenario gets this option when it is loaded."""
+    program = Program({"server": "a"}, {"workload_rules": 7})
+
+    assert states(FOUND, replace(searched(1, "a", clean=900), program=program)) == "new open"
+
+
 def test_a_reverted_fix_brings_the_cause_back_without_a_sighting():
     """The program is one that had it."""
     assert states(FOUND, searched(1, "b", clean=900), searched(2, "a", clean=9)) == "new fixed back"

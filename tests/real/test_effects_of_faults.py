@@ -83,13 +83,6 @@ def test_faults_that_reach_nothing_earn_no_pass(tmp_path, world):
     assert results.facts["faults_without_effect"] == {"cut": 1, "disk-eio": 1}
 
 
-def test_earlier_rules_count_every_fault(tmp_path):
-    """A stored run keeps its verdict."""
-    results = results_of(tmp_path, "sim", workload_rules=2)
-
-    assert (results.valid, results.facts["faults"]["cut"]) == (True, 2)
-
-
 def test_a_partition_that_cuts_no_link_has_no_effect(tmp_path):
     """No node is left on the other side."""
     results = results_of(tmp_path, "sim", ["cut all"])

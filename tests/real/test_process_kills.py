@@ -57,7 +57,7 @@ async def exit_after_kill(hosts, delay_s, may_excuse=lambda *_, was_struck: was_
             return True
 
     world = SimulatedWorld(Follower(), ["n1"], hosts=hosts, folder=Path(RUN), name="sim")
-    world.exit_rules = SimpleNamespace(needs={}, asks_why=True, may_excuse=may_excuse)
+    world.exit_rules = SimpleNamespace(needs={}, may_excuse=may_excuse)
 
     async def main():
         await world.up()

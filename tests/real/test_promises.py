@@ -4,15 +4,11 @@ client program.
 
 from __future__ import annotations
 
-import json
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 import reprise
-from harness.store import RunFolder
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -59,20 +55,3 @@ def test_the_planted_bug_is_found(workload, tmp_path) -> None:
 
     assert verdict["valid"] is False
     assert any(words in found["what"] for found in verdict["evidence"])
-
-
-@pytest.mark.long("bugs")
-def test_a_run_stored_without_workload_rules_replays_with_the_first(tmp_path) -> None:
-    """The newest rules have other loads, so their history would differ."""
-    simulated("bank+lock+watch", tmp_path, workload_rules=1)
-    run = RunFolder((tmp_path / "latest").resolve())
-    results = json.loads(run.results.read_text())
-    del results["workload_rules"]
-    run.results.write_text(json.dumps(results))
-    run.scenario.write_text(run.read_scenario().replace("workload_rules = 1\n", ""))
-    assert "workload_rules =" not in run.read_scenario()
-
-    command = [sys.executable, "-m", "commands.cli", "replay", run.path, "--json"]
-    replayed = subprocess.run(command, stdout=subprocess.PIPE, check=True)
-
-    assert json.loads(replayed.stdout.splitlines()[-1])["identical"]

@@ -9,7 +9,6 @@ import pytest
 
 import reprise
 from commands.cli.output import print_summary
-from harness.scenario import WORKLOAD_RULES
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -56,7 +55,6 @@ CRASHES = """
 threading.Thread(target=lambda: logging.error("no heartbeat: %s", work())).start()
 raise RuntimeError("no price")
 """
-ASKS = "redis-cli -h {db-1} ping"
 WORKS = "while timeout 0.3 redis-cli -h {db-1} set key $(printf %0600d 1); do sleep 0.1; done"
 
 
@@ -138,12 +136,10 @@ def test_a_refusal_that_its_repair_does_not_cure_fails_the_search(tally):
     assert "repair did not help" in found["evidence"][0]["what"]
 
 
-def application(folder, script, steps, database="redis", rules=None):
+def application(folder, script, steps, database="redis"):
     system = folder / "app.toml"
     system.write_text(APPLICATION.format(script=script, database=database))
-    arguments = episode(system, steps)
-    arguments["options"] |= {WORKLOAD_RULES: rules} if rules else {}
-    return reprise.run("set", **arguments)
+    return reprise.run("set", **episode(system, steps))
 
 
 @pytest.mark.long("variants", gate=["redis"])
@@ -178,29 +174,6 @@ def test_an_outage_excuses_no_other_exit(script, tmp_path):
 
     assert result.valid is False
     assert (result.findings[0]["checker"], result.findings[0]["node"]) == ("errors", "worker-1")
-
-
-@pytest.mark.long("variants")
-@pytest.mark.parametrize(
-    ("how", "script", "is_excused"),
-    [
-        ("kill", f"{ASKS}; sleep 9; echo Error: Connection reset by peer", True),
-        ("power", f"{ASKS}; sleep 9; echo TimeoutError", True),
-        ("power", f"{ASKS}; sleep 9; echo Error: order 17 has no price", False),
-        ("power", f"{ASKS}; sleep 7; {ASKS}; sleep 2; echo TimeoutError", False),
-        ("power", "sleep 9; echo TimeoutError", False),
-    ],
-)
-def test_earlier_rules_excuse_a_late_exit_only_at_a_connection_that_the_outage_broke(
-    how, script, is_excused, tmp_path
-):
-    """The worker exits about eight seconds after its database has returned."""
-    steps = [f"{how} db-1", "restore db-1", "sleep 9000"]
-
-    result = application(tmp_path, f"{script}; exit 1", steps, rules=7)
-
-    assert result.valid is is_excused
-    assert result.facts.get("exits_during_outages", 0) == is_excused
 
 
 @pytest.mark.parametrize(

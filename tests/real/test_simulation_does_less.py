@@ -13,7 +13,7 @@ from simulator_lab import python
 from commands.campaign.systems import preparation, simulation
 from commands.campaign.systems.resolved_run import resolve
 from commands.cli import main
-from harness.scenario import WORKLOAD_RULES, Scenario
+from harness.scenario import Scenario
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -116,20 +116,17 @@ class Own(Redis):
 """
 
 
-@pytest.mark.parametrize(("options", "different"), [({}, 1), ({WORKLOAD_RULES: 7}, 2)])
-def test_the_service_of_a_system_that_prepares_nothing_is_prepared_once(
-    tmp_path: Path, options: dict[str, int], different: int
-) -> None:
-    """But a seed of an earlier release runs the commands itself, as it did then."""
+def test_the_service_of_a_system_that_prepares_nothing_is_prepared_once(tmp_path: Path) -> None:
+    """Both seeds get the same random id."""
     (system := tmp_path / "own.py").write_text(WITH_A_SERVICE)
     found = set()
     for seed in (1, 2):
         (run := tmp_path / str(seed)).mkdir()
-        scenario = Scenario(workload="set", system=str(system), seed=seed, nodes=1, options=options)
+        scenario = Scenario(workload="set", system=str(system), seed=seed, nodes=1)
         simulation.run_simulator(resolve(scenario), load=False, folder=str(run))
         found.add((run / "nodes/store-1/data/id").read_text())
 
-    assert len(found) == different
+    assert len(found) == 1
 
 
 @pytest.mark.long("variants", gate=["always-0-seeds0"])

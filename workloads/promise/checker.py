@@ -10,7 +10,6 @@ from contextlib import suppress
 from operator import attrgetter
 from typing import Any, Final
 
-from cluster.rules import NEWEST_RULES, Rules
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.evidence import concluded, finding, obstructed
 from harness.checkers.run.circumstances import WithCircumstances
@@ -39,14 +38,11 @@ _SHARE_WHILE_RUNNING: Final = 20
 class PromiseChecker:
     """Judges the rules and the model. Each has its tick, its fact and its signature."""
 
-    def __init__(
-        self, definition: Definition, patience_ns: int = 0, *, rules: Rules = NEWEST_RULES
-    ) -> None:
-        """`patience_ns` is that of the run's `Polling`, and `rules` are those of its scenario."""
+    def __init__(self, definition: Definition, patience_ns: int = 0) -> None:
+        """`patience_ns` is that of the run's `Polling`."""
         self.definition = definition
         self.name = definition.name
         self._patience_ns = patience_ns
-        self._rules = rules
         ticks = {rule.name: self._tick_of_rule(rule) for rule in definition.rules}
         if (model := definition.kind.model) is not None:
             ticks[_MODEL] = self._tick(_MODEL, f"linearizable as {model.__name__}", "operation")
@@ -74,13 +70,11 @@ class PromiseChecker:
         """See `Checker`; for each rule, a fact counts what it was evaluated on."""
         if sys.flags.optimize:
             return obstructed(self.name, {}, _NO_ASSERTS)
-        # To read the source while a simulation runs would change the replay of an older one.
-        names_asserts = self._rules.has_thorough_promises or not run.is_cut_off
-        judge = _Judge(self.definition, run, names_asserts=names_asserts)
+        judge = _Judge(self.definition, run)
         for rule in self.definition.rules:
             if not rule.is_eventual:
                 judge.always(rule)
-        judge.eventually(self._patience_ns, self._rules)
+        judge.eventually(self._patience_ns)
         judge.discount_idle_rules()
         if self.definition.kind.model is not None:
             judge.model()
@@ -119,7 +113,7 @@ def _with_rule(words: str, rule: Rule) -> str:
 class _Judge:
     """Collects the violations of one run, and the reasons why it cannot pass."""
 
-    def __init__(self, definition: Definition, run: Run, *, names_asserts: bool) -> None:
+    def __init__(self, definition: Definition, run: Run) -> None:
         self._definition = definition
         self._run = run
         self._operations = [
@@ -132,7 +126,6 @@ class _Judge:
         self._final = [one for one in self._operations if one.called > end]
         self._evaluated: dict[Rule, Paired | None] = {}
         """With the last answer that each has judged."""
-        self._names_asserts = names_asserts
         self._undecided: list[str] = []
         self.counts: Counter[str] = Counter()
         self.evidence: list[dict[str, Any]] = []
@@ -165,13 +158,13 @@ class _Judge:
             if one.f == name and one.ok and one.returned < known_until:
                 self._count(rule, one)
                 if breach := breach_of(self._definition, rule, self._moment(one), call_of(one)):
-                    if (statement := self._assert_of(breach)) not in reported:
+                    if (statement := name_of_assert(breach.error)) not in reported:
                         self._report(rule, breach, one)
                     if not statement:
                         return
                     reported.add(statement)
 
-    def eventually(self, patience_ns: int, rules: Rules) -> None:
+    def eventually(self, patience_ns: int) -> None:
         """Evaluate the eventual rules on the answers after the faults."""
         polling = Polling(self._definition, patience_ns)
         left: dict[Any, tuple[Paired, Unmet]] = {}
@@ -196,16 +189,15 @@ class _Judge:
             left |= {(each.rule, one.process, frozen(one.argument)): (one, each) for each in unmet}
         for one, each in left.values():
             self._conclude(one, each)
-        if rules.finds_vanished_work:
-            broken_again += vanished_work(self._definition, self._log, answers, self._run.history)
-        if rules.has_thorough_promises and broken_again and all_can_serve(self._run):
+        broken_again += vanished_work(self._definition, self._log, answers, self._run.history)
+        if broken_again and all_can_serve(self._run):
             self._report_relapses(broken_again)
 
     def _report_relapses(self, broken_again: Iterable[tuple[Rule, Breach, Paired]]) -> None:
         """Report the first of each assert, since the cause of another may be accepted."""
         reported: set[tuple[Rule, str]] = set()
         for rule, breach, answer in broken_again:
-            if (cause := (rule, self._assert_of(breach))) not in reported:
+            if (cause := (rule, name_of_assert(breach.error))) not in reported:
                 reported.add(cause)
                 words = f"again after the rule had held, {breach.words}"
                 self._report(rule, Breach(words, breach.error), answer)
@@ -278,13 +270,10 @@ class _Judge:
         if count:
             self._evaluated[rule] = answer
 
-    def _assert_of(self, breach: Breach) -> str:
-        return name_of_assert(breach.error) if self._names_asserts else ""
-
     def _report(self, rule: Rule, breach: Breach, *answers: Paired) -> None:
         what = _with_rule(breach.words, rule)
         fields = shown(*answers) if answers else {}
-        if statement := self._assert_of(breach):
+        if statement := name_of_assert(breach.error):
             fields["signed_message"] = statement
             if not is_last_of_rule(breach.error):
                 fields["hides"] = (

@@ -33,7 +33,6 @@ from harness.generator import (
     phases,
     sleep,
     time_limit,
-    until_ok,
 )
 from harness.history.operation import Operation
 from harness.history.paired import NEVER
@@ -84,13 +83,8 @@ class Ending:
         limits: ReadLimits,
         linger_ns: int,
         signals: RunSignals | None = None,
-        *,
-        is_thorough: bool = True,
     ) -> None:
-        """`linger_ns` is `watch_ns`, or 0 if no late effect can break a rule. Under earlier rules
-        it is not thorough: any one write will do, and so will one good answer.
-        """
-        self._is_thorough = is_thorough
+        """`linger_ns` is `watch_ns`, or 0 if no late effect can break a rule."""
         self._load = load
         self._signals = signals or RunSignals()
         self._definition = load.definition
@@ -108,8 +102,7 @@ class Ending:
     def generator(self) -> Generator:
         """Return the steps."""
         steps = [self._reads, self._write, self._linger, self._reads_again]
-        if self._is_thorough:
-            steps += [self._wait_after_relapse, self._reads_after_relapse]
+        steps += [self._wait_after_relapse, self._reads_after_relapse]
         return on_threads(self._threads, phases(*map(when_due, steps)))
 
     def is_settled(self, read: Operation) -> bool:
@@ -127,7 +120,7 @@ class Ending:
         except PromiseMistake:  # the checker meets it too, and reports it
             self._is_lost = True
             return True
-        if self._is_thorough and self._relapses.see(read.node, call, unmet, read.time_ns):
+        if self._relapses.see(read.node, call, unmet, read.time_ns):
             self._has_relapsed_again = True
         is_over = self._limits.timeouts.is_hopeless or any(
             one.wait is not Wait.GOES_ON for one in unmet
@@ -156,10 +149,7 @@ class Ending:
             return None
         if self._answers_ns and not self._writes():
             return None
-        if self._is_thorough:
-            attempts = self._each_write()
-        else:
-            attempts = until_ok(delay(RETRY_NS, self._load.generator(self._definition.writes)))
+        attempts = self._each_write()
         limit_ns = 0 if self._limits.timeouts.is_hopeless else self._limits.recovery_ns
         return time_limit(limit_ns + LAST_READS_NS, attempts)
 
@@ -194,7 +184,7 @@ class Ending:
     def _reads_again(self) -> Generatorish:
         if not self._has_third_step():
             return None
-        return self._reads(when_due(self._confirmations) if self._is_thorough else None)
+        return self._reads(when_due(self._confirmations))
 
     def _is_in_doubt(self) -> bool:
         return bool(self._relapses.first_ns) and not (self._is_lost or self._has_relapsed_again)

@@ -43,7 +43,7 @@ _SEEDS: Final = 1 << 30
 class Load:
     """The calls of one run. Its unique numbers are above `base`.
 
-    If it `retries`, the last writes favour the listed values that have stalled.
+    The last writes favour the listed values that have stalled.
     """
 
     def __init__(
@@ -52,7 +52,6 @@ class Load:
         signals: RunSignals | None = None,
         *,
         learns_refusals: bool = False,
-        retries: bool = False,
         base: int = 0,
     ) -> None:
         self._refusals = ExpectedRefusals(learns=learns_refusals)
@@ -66,7 +65,6 @@ class Load:
         self.answers: Counter[str] = Counter()
         """The successes and the expected refusals of each operation."""
         self.stalled = StalledValues()
-        self._retries = retries
         self._highest = base
         self._sizes: dict[str, int] = {}
         sources = [source for one in definition.actions.values() for source in one.sources]
@@ -210,10 +208,9 @@ class Load:
         self, action: Action[Any], args: Sequence[Any], caller: NodeCaller, *, is_answered: bool
     ) -> None:
         self.answers[action.name] += is_answered
-        if self._retries:
-            self.stalled.see(
-                action, args, caller.node, is_answered=is_answered, is_final=caller.is_final
-            )
+        self.stalled.see(
+            action, args, caller.node, is_answered=is_answered, is_final=caller.is_final
+        )
 
     def _follow(self, call: Call[Any], invoked: Operation, caller: NodeCaller) -> None:
         if self.backlog in signals_of(caller.world).backlogs:

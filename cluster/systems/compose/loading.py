@@ -60,7 +60,7 @@ def forget_deployments() -> None:
 def load_deployment(path: Path, *, as_up: bool = True) -> Deployment:
     """Return what the file at an absolute `path` means. Raises ValueError and OSError.
 
-    `as_up` is false for an exact replay of the runs of earlier releases. They read no override
+    `as_up` is false for the files of runs without `Rules.reads_stacks`. They read no override
     file, chose all addresses, and gave overlapping mounts separate copies.
     """
     if _given:

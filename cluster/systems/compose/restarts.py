@@ -25,7 +25,7 @@ class RestartPolicy(msgspec.Struct, frozen=True, kw_only=True):
 
     def holds(self, rules: Rules) -> bool:
         """Without a condition Compose never restarts, whatever its specification says."""
-        return not (self.lacks_condition and rules.runs_as_in_production)
+        return not (self.lacks_condition and rules.restart_needs_condition)
 
     def allows(self, exit_code: int, exits_ns: Sequence[int]) -> bool:
         """Return whether a start follows the last of these exits, which has `exit_code`."""

@@ -34,7 +34,7 @@ class Etcd(ConnectsLater):
     async def ready(self, node: Node) -> None:
         async with aclosing(self.unconnected(node)) as client:
             await client.ready()
-            if self.probes_login and "password" not in self.login:
+            if "password" not in self.login:
                 await client.probe_login()
 
     async def term(self, node: Node) -> int:

@@ -53,8 +53,6 @@ class Protocol(ABC):
     options: Mapping[str, Any] = field(default_factory=dict)
     value_bytes: int = 0
     slow: bool = False
-    probes_login: bool = True
-    """Whether `ready` may send a further request, to learn whether the server demands a login."""
 
     @classmethod
     def login_of(cls, server: Server) -> dict[str, str]:  # noqa: ARG003 - for subclasses

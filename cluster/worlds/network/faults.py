@@ -29,7 +29,6 @@ from cluster.worlds.network.links_rates import (
 from cluster.worlds.network.node_tables import NodeTables
 from cluster.worlds.network.packet_queue import PacketQueue, iptables_sees_bridges
 from cluster.worlds.network.packet_queue_daemon import Counts
-from cluster.worlds.network.replies import count_replies, has_replied
 from cluster.worlds.network.sender_queues import SenderQueues
 from cluster.worlds.network.silence import Silence
 from cluster.worlds.world import LinkFault
@@ -146,23 +145,6 @@ class HostNetwork:
                         if other.address in neighbours or dropped.get((node, peer))
                     ]
         return found
-
-    def watch_replies(self, server: str) -> None:
-        """Note from now on to which nodes `server` sends bytes, if this kernel can."""
-        run = LocalRunner(self._nodes[server].namespace)
-        with suppress(WorldFailed):
-            if run.is_elsewhere():
-                count_replies(run, (place.address for place in self._nodes.values()))
-
-    def has_lost_touch(self, client: str, server: str) -> bool:
-        """Return whether it is known that `client` has used `server` at some time, and has got no
-        bytes from it since `watch_replies`.
-        """
-        near, far = self._nodes[client], self._nodes[server]
-        with suppress(WorldFailed):
-            if far.address in _neighbours(LocalRunner(near.namespace)):
-                return not has_replied(LocalRunner(far.namespace), near.address)
-        return False
 
     def packets(self) -> Counts:
         return self._queue.counts()

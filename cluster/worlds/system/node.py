@@ -184,14 +184,14 @@ class NodeSlot:
         text, end = self._log_text(since)
         return masked(text).splitlines(), end
 
-    def find_log_line(self, since: int, pattern: str, *, unmasked: bool) -> tuple[str, int]:
+    def find_log_line(self, since: int, pattern: str) -> tuple[str, int]:
         """Return the first of those lines that matches `pattern`, and where they all end.
 
-        A pattern that was learned from a log has its stars; a user's needs the `unmasked` line.
+        A pattern that was learned from a log has its stars; a user's needs the unmasked line.
         """
         text, end = self._log_text(since)
         shown = masked(text)
-        lines = shown.splitlines() + (text.splitlines() if unmasked and text != shown else [])
+        lines = shown.splitlines() + (text.splitlines() if text != shown else [])
         found = (line for line in lines if re.search(pattern, line[:_SEARCHED_CHARACTERS]))
         return masked(next(found, "")), end
 

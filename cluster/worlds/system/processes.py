@@ -178,7 +178,7 @@ class NodeProcesses(WallTimeline):
             if not service.launcher(slot.node) and slot.container is None:
                 environment.setdefault("PYTHONUNBUFFERED", "1")
             is_stated = slot.container is not None or "RUST_BACKTRACE" in environment
-            if self.rules.asks_for_backtraces and not is_stated:
+            if not is_stated:
                 environment = _BACKTRACES | environment
             if service.assertions and VARIABLE not in environment:
                 environment[VARIABLE] = slot.expect_assertions()
@@ -262,7 +262,7 @@ class NodeProcesses(WallTimeline):
             (slot.crash_point(), None) if slot.intent else self._failure_of(slot, exit_code)
         )
         if slot.refusal and not slot.intent:  # that need not be the line which looks like an error
-            line, _ = slot.find_log_line(incarnation.log_start, slot.refusal, unmasked=True)
+            line, _ = slot.find_log_line(incarnation.log_start, slot.refusal)
             message = line or message
         ending = Stopped(
             at_ns=incarnation.ended_ns,
@@ -302,10 +302,7 @@ class NodeProcesses(WallTimeline):
             return []
         found = cast("HostOnThisMachine", slot.host).children()
         slot.child_pids = renumbered(slot.child_pids, [one.pid for one in found])
-        return [
-            Child(slot.child_pids.index(one.pid) + 1, one.pid, masked(one.name), _command(one))
-            for one in found
-        ]
+        return [Child(slot.child_pids.index(one.pid) + 1, one.pid, _command(one)) for one in found]
 
     def kill_child(self, node: str, child: Child) -> bool:
         """See `Programs`. It never waits, so the fault is recorded before an exit that follows."""

@@ -19,13 +19,13 @@ from cluster.rules import Rules
 from cluster.systems.caught_at_top import mark_caught
 from cluster.systems.compose.deployment import Container
 from cluster.systems.dependency import Dependency
-from cluster.systems.last_words import blamed_connection, failure_after_outage
+from cluster.systems.last_words import failure_after_outage
 from cluster.systems.system import Service, System
 from cluster.trace import Event, ExitExcused, Fault, Repaired, Stopped
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.log_tail import failure_in, log_tail
-from cluster.worlds.system import old_notice_times, readiness
-from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
+from cluster.worlds.system import readiness
+from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.members import Members
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.processes import SIGNALLED
@@ -46,12 +46,6 @@ class ExitRules(Protocol):
     @property
     def needs(self) -> Mapping[str, Sequence[str]]:
         """Node -> the nodes without which it may exit."""
-
-    @property
-    def asks_why(self) -> bool:
-        """Whether an excuse also depends on logs and traffic. If not, neither may be looked at,
-        because that would change the replay of a simulation.
-        """
 
     def is_disturbed(self, node: str, trace: Sequence[Event]) -> bool:
         """Return whether a fault is in force that may keep others from using `node`."""
@@ -101,13 +95,9 @@ class Recovery(Members):
         """The needed nodes that have not been ready since a fault or an exit."""
         self._back_ns: dict[str, int] = {}
         """CLOCK_MONOTONIC at which each needed node last returned."""
-        self._watched: set[str] = set()
-        """Under earlier rules: the needed nodes whose replies the network watches."""
 
     def _last_output(self, slot: NodeSlot) -> str:
         output = log_tail(slot.host.log, slot.incarnations[-1].log_start, _OUTPUT_BYTES)
-        if not self.rules.has_one_exit_rule:  # to read more would change the replay of a simulation
-            return output
         root = self._image_root(slot.node.name, slot.container) if slot.container else ""
         return mark_caught(output, lambda file: source_of_script(file, slot.container, root))
 
@@ -115,7 +105,7 @@ class Recovery(Members):
         return self.image_roots.get(node) or images_for({node: container})[node].root
 
     def _failure_of(self, slot: NodeSlot, exit_code: int) -> tuple[str, Crash | None]:
-        missed = self._missed_by(slot) if self.rules.has_one_exit_rule else []
+        missed = self._missed_by(slot)
         if missed and 0 < exit_code < SIGNALLED:
             return failure_after_outage(self._last_output(slot), of_child=slot.node.name in missed)
         return failure_in(slot.host.log, slot.incarnations[-1].log_start)
@@ -132,7 +122,7 @@ class Recovery(Members):
         if ending.cause != "error":
             return
         missed = self._missed_by(slot)
-        output = self._last_output(slot) if missed and rules.asks_why else ""
+        output = self._last_output(slot) if missed else ""
         was_struck = ending.node in missed
         if missed and rules.may_excuse(ending, output, self._trace, was_struck=was_struck):
             slot.failed_starts = 0
@@ -172,21 +162,14 @@ class Recovery(Members):
             if is_calm() and not await readiness.not_ready(self.system, [slot]) and is_calm():
                 self._away.remove(node)
                 self._back_ns[node] = time.monotonic_ns()
-                watches = rules.asks_why and not self.rules.has_one_exit_rule
-                if watches and isinstance(slot.host, HostOnThisMachine):
-                    owner = self._shared.owner(node)
-                    await asyncio.to_thread(self._hosts.network.watch_replies, owner)
-                    self._watched.add(node)
                 return
             await asyncio.sleep(readiness.READY_INTERVAL_S)
 
     def _missed_by(self, slot: NodeSlot) -> list[str]:
-        notice_ns = inf if self.rules.has_one_exit_rule else old_notice_times.NOTICE_NS
-        if _has_lost_process(slot, notice_ns):
+        if _has_lost_process(slot, inf):
             return [slot.node.name]
         needed = self.exit_rules.needs.get(slot.node.name, ()) if self.exit_rules else ()
-        missed = [node for node in needed if self._has_missed(slot, node)]
-        return missed or [node for node in needed if self._notices_late(slot, node)]
+        return [node for node in needed if self._has_missed(slot, node)]
 
     def _has_missed(self, slot: NodeSlot, node: str) -> bool:
         """Return whether the process of `slot` has run during an outage of `node`."""
@@ -196,20 +179,7 @@ class Recovery(Members):
         # The application may notice a kill before we hear of the end of that process.
         if node in self._away or needed.intent or needed.host.killed_by is not None:
             return True
-        back_ns = self._back_ns.get(node, 0)
-        is_in_time = self.rules.has_one_exit_rule or old_notice_times.is_in_time(slot, back_ns)
-        return slot.began_ns <= back_ns and is_in_time
-
-    def _notices_late(self, slot: NodeSlot, node: str) -> bool:
-        """Under earlier rules: whether a process has ended at its first use of `node` since."""
-        if slot.intent or node not in self._watched or slot.began_ns > self._back_ns[node]:
-            return False
-        client, server = self._shared.owner(slot.node.name), self._shared.owner(node)
-        return (
-            client != server
-            and blamed_connection(self._last_output(slot))
-            and self._hosts.network.has_lost_touch(client, server)
-        )
+        return slot.began_ns <= self._back_ns.get(node, 0)
 
     # -- repairs -----------------------------------------------------------------------------------
 

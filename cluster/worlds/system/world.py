@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
-from contextlib import closing, nullcontext
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -112,8 +112,7 @@ class SystemWorld(Recovery):
 
     def run(self, main: Coroutine[Any, Any, None]) -> None:
         """See `WallTimeline`. However it ends, its errors, logs and disks are masked."""
-        logs = library_logs_in(self._folder / "clients.log")
-        with closing(self._secrets), logs if self.rules.keeps_library_logs else nullcontext():
+        with closing(self._secrets), library_logs_in(self._folder / "clients.log"):
             try:
                 super().run(main)
             except BaseException as error:
@@ -154,8 +153,7 @@ class SystemWorld(Recovery):
             programs = await asyncio.to_thread(ask)
             self.service_programs = {name: masked(text) for name, text in programs.items()}
         self._make_nodes()
-        if self.rules.has_silent_power_losses:
-            self._silence_power_losses()
+        self._silence_power_losses()
         keep_errors(self.system, self._folder / "clients.log")
         keep_assertions(self.system, self._file_for_client)
         began_ns = self.now_ns()
@@ -234,8 +232,7 @@ class SystemWorld(Recovery):
         return slot.host.log.open("rb")
 
     def _make_nodes(self) -> None:
-        mask = self._mask if self.rules.runs_as_in_production else None
-        self._slots.update(make_slots(self.system, self.nodes, self._hosts, mask=mask))
+        self._slots.update(make_slots(self.system, self.nodes, self._hosts, mask=self._mask))
         for name in by_service(self.nodes):
             self._leaderships[name] = Leadership(self._slots_of(name), self._record)
         for name, slot in self._slots.items():
@@ -314,8 +311,7 @@ class SystemWorld(Recovery):
     async def look(self) -> None:
         """See `cluster.worlds.look.Looks`."""
         own = [name for name, one in self._slots.items() if not isinstance(one.service, Dependency)]
-        if self.rules.looks_for_stuck_nodes:
-            await self._show(own)
+        await self._show(own)
 
     async def _show(self, names: list[str]) -> None:
         hosts = {name: slot.host for name, slot in self._slots.items()}
@@ -333,8 +329,7 @@ class SystemWorld(Recovery):
     def connect(self, node: str) -> SystemConnection:
         """See `World`. Calls the methods of the system's client."""
         slot = self._slots[node]
-        slot.node._life = slot.life  # noqa: SLF001 - these two are not for users
-        slot.node._has_earlier_replies = not self.rules.reads_whole_replies  # noqa: SLF001
+        slot.node._life = slot.life  # noqa: SLF001 - not for users
         return SystemConnection(
             self.system, slot.node, slot.serve, self._writes_go, self.fail, service=slot.service
         )
@@ -354,9 +349,7 @@ class SystemWorld(Recovery):
 
     def find_log_line(self, node: str, since: int, pattern: str) -> tuple[str, int]:
         """See `Programs`."""
-        return self._slots[node].find_log_line(
-            since, pattern, unmasked=self.rules.masks_all_secrets
-        )
+        return self._slots[node].find_log_line(since, pattern)
 
     def log_lines(self, node: str, since: int) -> tuple[list[str], int]:
         """See `Programs`."""

@@ -21,7 +21,7 @@ from commands.campaign.search.run_record import COUNTED, TRIAL, RunRecord
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.run.crash_facts import struck_kinds
 from harness.checkers.signature import Cause
-from harness.code_version import environment
+from harness.code_version import environment, release
 from harness.errors import HarnessError
 from harness.records.cause_families import consequences_by_cause
 from harness.records.fix_evidence import Lack, missing_evidence
@@ -147,7 +147,11 @@ class Observer:
         self._without_evidence: Counter[str] = Counter()
         self._hits: Counter[tuple[Cause, bool]] = Counter()
         budget_s = step.budget_s if step.kind == "search" else 0.0
-        self._search = Sample(source=_settings(step, scenario), budget_s=budget_s)
+        self._search = Sample(
+            source=_settings(step, scenario),
+            former_source=_settings(step, scenario, left_out="must_strike"),
+            budget_s=budget_s,
+        )
         if subject_of(scenario.system).quick_seeds:  # such runs are not stored if they pass
             self._parts["reference cluster"] = environment()["code"]
 
@@ -227,6 +231,7 @@ class Observer:
         ]
         observation = Observation(
             entry=self._step.name,
+            release=release(),
             commit=self._step.commit,
             program=self.program,
             accept=tuple(self._scenario.accept),
@@ -246,9 +251,9 @@ def _written_so_far(step: Path) -> set[str]:
     return {name for program in programs if program.contents for name in program.contents.written}
 
 
-def _settings(step: Step, scenario: Scenario) -> str:
+def _settings(step: Step, scenario: Scenario, left_out: str = "") -> str:
     """Return a hash of what decides an entry's rates, apart from the program and the budget."""
-    ignored = {"seed", "system", "options", "accept", *SCENARIO_KEYS}
+    ignored = {"seed", "system", "options", "accept", left_out, *SCENARIO_KEYS}
     keys = {
         name: value for name, value in msgspec.to_builtins(scenario).items() if name not in ignored
     }

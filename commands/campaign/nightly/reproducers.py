@@ -32,6 +32,7 @@ from commands.campaign.search.runner import Order, Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare
 from harness.checkers.signature import Cause
+from harness.code_version import release
 from harness.errors import HarnessError, RunFailed, UserMistake
 from harness.records.failure_cause import causes_of, fails_for
 from harness.records.night_causes import KnownCause, needed_of_reproducer
@@ -39,6 +40,7 @@ from harness.records.night_evidence import Sample, SeenCause
 from harness.records.night_sightings import SCENARIO_KEYS
 from harness.records.old_signatures import stands_for
 from harness.scenario import (
+    WORKLOAD_RULES,
     Known,
     Scenario,
     load_scenario,
@@ -80,7 +82,7 @@ def for_today(
     the others stay as the seed has drawn them, or as shrinking has left them.
     """
     changed = {name for name in (*then, *now) if then.get(name) != now.get(name)}
-    changed -= SCENARIO_KEYS.keys()
+    changed -= {WORKLOAD_RULES, *SCENARIO_KEYS}
     options = {name: value for name, value in stored.options.items() if name not in changed}
     options |= {name: value for name, value in now.items() if name in changed}
     keys = ("system", "accept", "keep_program", *SCENARIO_KEYS)
@@ -88,11 +90,8 @@ def for_today(
 
 
 def with_its_faults(stored: Scenario, rules: int) -> Scenario:
-    """Return a scenario that ran under `rules`, with the newest rules that make the same faults.
-
-    Other faults might miss its cause, which would then pass for fixed.
-    """
-    return stored.under(Rules(rules).newest_with_same_faults) if rules else stored
+    """Return a scenario that ran under `rules`, so that its steps keep their meaning."""
+    return stored.under(Rules(rules).for_todays_system) if rules else stored
 
 
 class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
@@ -128,6 +127,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
 
     def _runs(self, cause: KnownCause, *, is_seen: bool) -> Iterator[RunRecord]:
         """Run the reproducer of `cause` as often as it needs, and yield after each run."""
+        cause = cause.with_release(release())
         run = reproducer_of(cause, self.places)
         failed = run.read_results()
         original, repeatable = self._attempts(cause, run)

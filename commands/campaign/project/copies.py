@@ -101,7 +101,7 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
 
     def in_place(self, scenario: Scenario, run: RunFolder) -> Scenario:
         """Return `scenario`, which is that of `run`, with the paths of this copy and the rules
-        that its workloads had.
+        by which its files were read.
         """
         recorded = read_project(run.path)
         options = scenario.under(_rules_of(run)).options
@@ -296,7 +296,7 @@ def relative_paths(options: Any, root: str) -> Any:
 
 
 def _rules_of(run: RunFolder) -> Rules:
-    """Return the rules by which `run` was checked."""
+    """Return the rules by which the files of `run` were read."""
     try:
         return Rules(run.read_results().workload_rules or NEWEST)
     except NotARunFolder:

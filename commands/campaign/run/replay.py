@@ -14,6 +14,7 @@ from commands.campaign.project.copies import ProgramCopy, listed
 from commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
 from commands.campaign.run.outcome import Finished
 from harness.checkers.checker import verdict_word
+from harness.code_version import environment
 from harness.errors import UserMistake
 from harness.records.failure_cause import Cause, causes_of, followers_of, other_causes
 from harness.run_result import RunResult
@@ -52,6 +53,12 @@ def failure_of(
     results = run.read_results()
     verdict = verdict_word(results.valid).replace("invalid", "invalid without a finding")
     raise error(f"{run.path}: the run is {verdict}; there is no failure to {purpose}")
+
+
+def other_release(run: RunFolder) -> str:
+    """Return the version of Reprise that has made `run`; ``""`` if it is this one."""
+    made_by = run.read_results().code_version
+    return "" if made_by == environment()["code"] else made_by
 
 
 def replay(

@@ -186,14 +186,13 @@ def make_test(
     """
     exact = exact_faults(scenario.faults) if scenario.faults else None
     limit_ns = round(scenario.time_limit_s * SECOND_NS)
-    must_strike = scenario.must_strike and scenario.rules.exact_faults_must_strike
-    exact_faults_checker = ExactFaults(scenario.faults, must_strike=must_strike)
-    # Even an empty opening keeps the first events from exact faults.
-    opening: Generatorish = None if scenario.rules.exact_faults_must_strike else []
+    exact_faults_checker = ExactFaults(scenario.faults, must_strike=scenario.must_strike)
+    # Even an empty opening would keep the first events from exact faults.
+    opening: Generatorish = None
     faults_ns = faults.overrun * limit_ns
     if scenario.drawn.kind and faults.outlasts and not scenario.faults:
         # A slow first answer must not use up a short seed.
-        opening, before_faults = [*before_faults] or opening, ()
+        opening, before_faults = [*before_faults] or None, ()
         faults_ns -= WARM_UP_NS if warms_up_before else 0
     warm_up = [] if warms_up_before else [sleep(WARM_UP_NS)]
     return Test(

@@ -16,7 +16,7 @@ from commands.campaign.run.storing import store_finished
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.interface import Subject
 from harness.run_result import Summary
-from harness.scenario import Scenario
+from harness.scenario import WORKLOAD_RULES, Scenario
 from harness.store import Store
 from nemesis.episodes.schedule import EPISODES
 
@@ -37,6 +37,8 @@ def prepare(
     subject: Subject | None = None,
 ) -> None:
     """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
+    if WORKLOAD_RULES in scenario.options:
+        say(scenario.rules.notice)
     if not scenario.simulated:
         subject = subject or subject_of(scenario.system)
         with offering_another_world(scenario, subject.try_world):

@@ -54,7 +54,6 @@ def acceptance_of(run: ResolvedRun) -> Acceptance:
         run.scenario.accept,
         weaknesses={"": system.known_weaknesses, **of_stores, **weaknesses},
         dependencies=frozenset(node for node in kinds if issubclass(kinds[node], Dependency)),
-        is_narrow=run.rules.accepts_narrowly,
     )
 
 
@@ -65,8 +64,7 @@ class RulesOfRun:
         self._nodes, self._rules = run.nodes, run.rules
         self._acceptance = acceptance_of(run)
         self._containers = containers_of(run.system)
-        self.needs = needs_of(run.system, run.nodes) if run.rules.excuses_exits else {}
-        self.asks_why = run.rules.asks_why_nodes_exit
+        self.needs = needs_of(run.system, run.nodes)
 
     def is_disturbed(self, node: str, trace: Sequence[Event]) -> bool:
         """See `ExitRules`."""
@@ -80,13 +78,9 @@ class RulesOfRun:
         self, ending: Stopped, output: str, trace: Sequence[Event], *, was_struck: bool = False
     ) -> bool:
         """See `ExitRules`."""
-        if signal_of(ending) in _CRASHES:
+        if signal_of(ending) in _CRASHES or reports_corruption(output):
             return False
-        if not self.asks_why:
-            return True
-        if reports_corruption(output):
-            return False
-        if self._rules.has_one_exit_rule and not gives_up(ending, output, was_struck=was_struck):
+        if not gives_up(ending, output, was_struck=was_struck):
             return False
         return was_struck or self._is_started_again(ending, trace)
 

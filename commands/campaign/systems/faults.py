@@ -17,13 +17,13 @@ from commands.campaign.run.shared_plan import (
     random_packages,
     with_ending,
 )
-from commands.campaign.systems.everyday_list import is_application, list_for
+from commands.campaign.systems.everyday_list import ROLES, list_for
 from commands.campaign.systems.fault_choice import VERB_OF_NEMESIS, check_faults
 from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import at_services, further_scopes, last_episodes
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS, Generatorish
-from harness.list_entries import fault_and_place, target_and_fault
+from harness.list_entries import entry_name, fault_and_place, target_and_fault, target_name
 from harness.runner.client import Nemesis
 from harness.scenario import ALL_NEMESES, Drawn, Scenario, workloads_in
 from nemesis.catalogue import nemeses_in, strikes_of
@@ -88,7 +88,7 @@ def system_faults(run: ResolvedRun, *ending: Nemesis) -> SystemFaults:
     packages = at_services(random_packages(names, options, pace), run, options)
     if "scope" in options and scenario.kind == EVERYDAY:
         entries, is_repeat = planned_entries(run), scenario.drawn.is_repeat
-        tried = scenario.drawn.messages_tried if run.rules.lists_places else {}
+        tried = scenario.drawn.messages_tried
         episodes = everyday_episodes(entries, scenario.rate, is_repeat=is_repeat, tried=tried)
         packages = [msgspec.structs.replace(packages[0], generator=episodes)]
     package = with_ending(packages, ending, first=strikes)
@@ -103,20 +103,16 @@ def _closing(run: ResolvedRun, scope: Scope) -> Generatorish:
     if run.scenario.kind == EVERYDAY:  # the other services have entries for their crashes
         return last_episode(scope)
     crashes: Generatorish = last_episodes(run.system, scope)
-    if not run.rules.awaits_work:
-        return crashes
     return [before_closing(scope, all_lead=run.scenario.drawn.all_lead), crashes]
 
 
 def everyday_list(run: ResolvedRun, seen: Seen) -> list[Entry]:
     """Return the list of faults of a system whose runs have `seen` these places."""
     system = run.system
-    if not (run.rules.lists_places or is_application(system) or len(run.nodes) == 1):
-        return []
     own = episode_scope(run)
     stated = {} if "settle_s" in system.options else run.scenario.options
     scopes = [*further_scopes(system, own), own]
-    return list_for(system, scopes, stated.get("settle_s", system.settle_s), run.rules, seen)
+    return list_for(system, scopes, stated.get("settle_s", system.settle_s), seen)
 
 
 def planned_entries(run: ResolvedRun) -> list[Entry]:
@@ -126,15 +122,19 @@ def planned_entries(run: ResolvedRun) -> list[Entry]:
         target, fault = target_and_fault(name)
         place = fault_and_place(fault)[1]
         possible = {one.name: one for one in everyday_list(run, {target: {str(place): 1}})}
-        check_word(f"drawn.entries in the world {run.scenario.world}:", name, possible)
-        entries.append(possible[name])
+        # The scenarios of releases without roles name only the service.
+        in_roles = [entry_name(target_name(target, role), fault, None) for role in ROLES]
+        names = [known for known in (name, *in_roles) if known in possible]
+        if not names:
+            check_word(f"drawn.entries in the world {run.scenario.world}:", name, possible)
+        entries += [possible[known] for known in names]
     return entries
 
 
 def awaits_work(scenario: Scenario) -> bool:
     """Return whether the episodes of a seed wait for the work that its promises leave behind."""
     has_promise = any(name == "jobs" or is_file(name) for name in workloads_in(scenario.workload))
-    return has_promise and bool(scenario.kind) and scenario.rules.awaits_work
+    return has_promise and bool(scenario.kind)
 
 
 def _of_episodes(scenario: Scenario, system: System) -> tuple[str, ...]:

@@ -159,8 +159,7 @@ async def _carry_out(
     scenario = plan.scenario
     has_commands = scenario.workload == antithesis.TEST_COMMANDS
     goes_on = not has_commands or await antithesis.begin(plan.test, world, journal)
-    if run.rules.reads_back:
-        await world.effects.begin()
+    await world.effects.begin()
     folder.begin()
     world.begin(plan.settings, RulesOfRun(run))
     if not goes_on:
@@ -174,8 +173,7 @@ async def _carry_out(
         await world.look()
     if watching is not None:
         await watching
-    if run.rules.reads_back:
-        await world.effects.end(world.trace(), world.start_ns, world.now_ns())
+    await world.effects.end(world.trace(), world.start_ns, world.now_ns())
 
 
 def _ends_unserved(history: Sequence[Operation]) -> bool:

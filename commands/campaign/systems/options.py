@@ -82,8 +82,6 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
     system = with_options(kind, own)
     for name in TIMES.keys() & rest.keys():
         setattr(system, name, rest[name])
-    system._probes_login = scenario.rules.probes_login  # noqa: SLF001 - not for users
-    system._uses_utf8 = scenario.rules.runs_as_in_production  # noqa: SLF001 - as above
     if isinstance(system, Shipped):
         system.meets_zeros = scenario.zeros
     containers = containers_of(system) if scenario.world == "docker" else {}

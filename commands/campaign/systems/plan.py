@@ -214,21 +214,21 @@ def _settings(
     run: ResolvedRun, load: _Load, clients: Clients, limits: RecoveryLimits
 ) -> RunSettings:
     scenario = run.scenario
-    has_workers = is_worker(type(run.system)) and run.rules.has_one_exit_rule
+    has_workers = is_worker(type(run.system))
     has_drawn_faults = bool(scenario.kind) and not scenario.faults
     standstill_ns = max(limits.serve_ns, clients.settle_ns)
     if has_drawn_faults:
         # Too short a wait only ends the faults early: the ending waits for the whole timeout.
         standstill_ns = (clients.settle_ns or limits.serve_ns // 3) + AFTER_LEASE_NS
-    must_serve = clients.rules.reads_back and _is_calm_between_episodes(scenario, load)
+    must_serve = _is_calm_between_episodes(scenario, load)
     recovery_ns = max(limits.rejoin_ns, clients.settle_ns if load.stated else 0)
     return RunSettings(
-        is_drawn=has_drawn_faults and clients.rules.cuts_waits_short,
+        is_drawn=has_drawn_faults,
         standstill_ns=standstill_ns,
         recovery_ns=recovery_ns if must_serve else 0,
         workers=run.own_nodes if has_workers and not containers_of(run.system) else (),
         has_jobs=must_serve and "jobs" in load.stated and not awaits_work(scenario),
-        replicas=load.replicas if clients.rules.compares_at_calm else (),
+        replicas=load.replicas,
         agree_ns=clients.agree_ns,
         compares_at_calm=all(fault.f == EPISODE for fault in scenario.faults),
         may_write_keys="register" in load.promises and not load.of_stores,
@@ -242,7 +242,7 @@ def _awaits_answers(run: ResolvedRun) -> bool:
     scenario = run.scenario
     is_listed = EXACT in scenario.options or scenario.workload == TEST_COMMANDS
     draws_faults = bool({*run.nemeses} - {NO_NEMESIS}) and not scenario.faults
-    return run.rules.awaits_first_answers and draws_faults and not is_listed
+    return draws_faults and not is_listed
 
 
 def _answer_watch(run: ResolvedRun, load: _Load) -> AnswerWatch | None:
@@ -298,16 +298,13 @@ def _clients(
         agree_ns=limits.rejoin_ns + settle_ns,
         settle_ns=settle_ns,
         is_joint=len(run.workloads) > 1,
-        rules=run.rules,
         signals=signals,
     )
 
 
 def _pause_ns(load: _Load, clients: Clients) -> int:
     """Return how long the run waits between the faults and the final operations."""
-    if not clients.rules.reads_back:  # a stronger promise leaves no time to agree
-        return clients.settle_ns if "durable" in load.promises.values() else 0
-    # Built-in workloads poll instead. Nothing tells when the answer of another one has settled.
+    # Built-in workloads poll. Nothing tells when the answer of another one has settled.
     return clients.settle_ns if load.promises.keys() - {*JOINABLE, *load.stated} else 0
 
 
@@ -410,8 +407,6 @@ def _load(
     """Return the load of `scenario`, which has one workload of `run`. Raises UserMistake."""
     system, entry = run.system, run.workloads[scenario.workload]
     variant = variant_for(scenario.workload, clients.methods)
-    if not run.rules.has_strict_workloads:
-        variant = msgspec.structs.replace(variant, **variant.first_rules)
     options = _options(scenario, tape, variant, run, nodes)
     promises = {**system.promises}
     if stores_of(system):
@@ -431,7 +426,7 @@ def _load(
     )
     threads = scenario.concurrency + (0 if workload.readers is NOTHING else asked)
     definition = definition_in(workload.checkers)
-    reads_at_each_node = definition or (clients.rules.reads_back and variant.checker)
+    reads_at_each_node = definition or variant.checker
     return _Load(
         workload=workload,
         threads=max(threads, asked) if reads_at_each_node else threads,
@@ -457,7 +452,7 @@ def _command_load(
     drawn = entry.swarm(tape.stream("plan"), {**scenario.options, **given})
     is_calm = scenario.nemesis == [NO_NEMESIS] and not scenario.faults
     workload = entry.make(drawn | given | {"is_calm": is_calm})
-    of_nodes = node_checkers(limits, may_exit=all_may_exit(system), rules=run.rules)
+    of_nodes = node_checkers(limits, may_exit=all_may_exit(system))
     checkers = (*workload.checkers, *of_nodes)
     workload = msgspec.structs.replace(workload, checkers=checkers)
     return _Load(workload=workload, threads=threads + 1, drawn=drawn, promises={}, aside=())
@@ -549,8 +544,7 @@ def _overtime_ns(
     waits_ns += sum(
         2 * longest_wait_ns(promise, patience_ns) + rejoin_ns for promise in load.stated.values()
     )
-    if scenario.rules.has_thorough_promises:  # it waits once more after a relapse
-        waits_ns += len(load.stated) * patience_ns
+    waits_ns += len(load.stated) * patience_ns  # it waits once more after a relapse
     slower = 1 if scenario.simulated else processor_slowness()
     return slower * (OVERTIME_NS + waits_ns) + round((reads_s + system.settle_s) * SECOND_NS)
 

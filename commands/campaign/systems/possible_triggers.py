@@ -46,7 +46,7 @@ ACTIONS: Final = frozenset(
 
 def check_triggers(scenario: Scenario, kind: type[System]) -> None:
     """Raise UserMistake for the first trigger of `scenario` that the system `kind` cannot fire."""
-    if scenario.rules.is_outdated:  # a stored run may have failed without that fault
+    if not scenario.rules.refuses_impossible_triggers:
         return
     for number, fault in enumerate(scenario.faults):
         chain = chain_of(fault.when) if isinstance(fault.when, OnEvent) else []

@@ -22,7 +22,7 @@ from cluster.worlds.hosts.simulator.server import Ending
 from commands.campaign.systems.options import system_with_options
 from commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
-from harness.scenario import WORKLOAD_RULES, Scenario, dump_scenario
+from harness.scenario import Scenario, dump_scenario
 
 _KEPT_MAX = 4
 _kept: dict[str, Preparation] = {}
@@ -67,21 +67,17 @@ def preparation_of(
     scenario, kind = run.scenario, type(run.system)
     # Later services are prepared while the first runs, and their commands may talk to it.
     first = next(iter(services_of(kind).values()), kind)
-    if not (_prepares(kind) or (run.rules.prepares_services_once and _prepares(first))):
+    if not (_prepares(kind) or _prepares(first)):
         return None
     shared = {*kind.options, VERSIONS, FIRST_VERSIONS} - {*kind.draws}
     options = {name: scenario.options[name] for name in sorted(shared & {*scenario.options})}
-    if (rules := run.rules.newest_with_same_preparation).is_outdated:
-        options[WORKLOAD_RULES] = rules.version
     plain = Scenario(workload="set", system=scenario.system, world=scenario.world, seed=0)
-    plain = msgspec.structs.replace(plain, nodes=scenario.nodes, options=options)
+    plain = msgspec.structs.replace(plain, nodes=scenario.nodes, options=options).under(run.rules)
     key = f"{os.getpid()} {os.getenv('PATH')} {moves} {dump_scenario(plain)}"
     with _lock:
         found = _kept.pop(key, None)
         if not (found and found.is_current()):
-            # It has newer rules, under which the file of an old run may mean another class.
-            system = system_with_options(kind, plain) if run.rules.reads_stacks else None
-            found = Preparation(resolve(plain, system), simulate)
+            found = Preparation(resolve(plain, system_with_options(kind, plain)), simulate)
         _kept[key] = found
         if len(_kept) > _KEPT_MAX:
             del _kept[next(iter(_kept))]

@@ -26,14 +26,14 @@ from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.project.copies import ProgramCopy, choose_copy
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.replay import another_way, failure_of
+from commands.campaign.run.replay import another_way, failure_of, other_release
 from commands.campaign.run.storing import store_finished
 from commands.campaign.systems.execution import execute_system
 from commands.campaign.systems.recorded_faults import written_down
 from harness.checkers.finding_order import summary as summary_of
 from harness.errors import RunFailed, UserMistake
 from harness.records.failure_cause import Cause, fails_for, findings_of, other_causes
-from harness.records.shrunk import measured_rate
+from harness.records.shrunk import measured_rate, smallest_run
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 
@@ -247,8 +247,15 @@ def repeat_failure(
 def rate_summary(run: RunFolder, cause: Cause, failed: int, runs: int) -> dict[str, Any]:
     """Return how many repeats of `run` have failed, beside the rate that shrinking has measured."""
     measured = measured_rate(run, cause)
+    has_other_release = bool(other_release(smallest_run(run, cause)))
     before = {"failed_before": measured.failed, "runs_before": measured.runs} if measured else {}
-    return {"again": failed > 0, "runs": runs, "failed": failed, **before}
+    return {
+        "again": failed > 0,
+        "runs": runs,
+        "failed": failed,
+        "has_other_release": has_other_release,
+        **before,
+    }
 
 
 def rate_words(summary: Mapping[str, Any]) -> str:
@@ -259,7 +266,8 @@ def rate_words(summary: Mapping[str, Any]) -> str:
     )
     if summary.get("runs_before"):
         measured = f"{summary['failed_before']} of {summary['runs_before']}"
-        return f"{now}; the old program failed in {measured} when the run was shrunk"
+        whose = " by another release" if summary.get("has_other_release") else ""
+        return f"{now}; the old program failed in {measured} when the run was shrunk{whose}"
     if summary["again"]:
         return now
     return f"{now}; how often the old program failed is unknown (shrink measures that before a fix)"
@@ -271,6 +279,11 @@ def fix_line(summary: Mapping[str, Any], *, all_passed: bool = False) -> str:
         return "  result:    not fixed: the same failure came back"
     if summary.get("why_unknown"):
         return "  result:    unknown: a repeat that proved nothing may hide this failure"
+    if summary.get("has_other_release"):
+        return (
+            "  result:    unknown: Reprise has changed too, and may miss this failure; "
+            "shrink the run with the old program first"
+        )
     result = "the fix seems to work" if all_passed else "this failure did not come back"
     return f"  result:    {result} (exit code 2: not reproduced); search again to confirm"
 

@@ -33,8 +33,6 @@ def replication_checkers(
 ) -> list[Checker]:
     """Return those beside the comparison of the replicas. `limit_ns` is the recovery timeout."""
     system = run.system
-    if not run.rules.compares_at_calm:
-        return []
     is_store = is_compared or is_database
     is_replicated = is_store and len(run.own_nodes) > 1 and not is_application(system)
     rollbacks = Rollbacks(system.on_old_disk, system.old_disk_message, limit_ns)

@@ -11,7 +11,6 @@ import msgspec
 
 from cluster.node_names import OWN, service_of
 from cluster.systems.compose.deployment import containers_of
-from cluster.systems.dependency import Dependency
 from cluster.systems.services import (
     all_nodes,
     has_client,
@@ -101,11 +100,8 @@ def at_services(
     system, found = run.system, []
     for package in packages:
         if package.name == EPISODES and "scope" in options:
-            scopes = [options["scope"], *further_scopes(system, options["scope"])]
-            further = [program_episodes(scope) for scope in scopes[1:]]
-            is_old = not run.rules.hits_services_equally
-            shares = [_old_share(system, scope) for scope in scopes if scope.at_messages and is_old]
-            schedule = one_of([part.generator for part in (package, *further)], shares)
+            further = map(program_episodes, further_scopes(system, options["scope"]))
+            schedule = one_of([part.generator for part in (package, *further)])
             found.append(msgspec.structs.replace(package, generator=schedule))
         else:
             hit = [
@@ -115,14 +111,6 @@ def at_services(
             ]
             found.append(shared(package, [options["nodes"], *hit]))
     return found
-
-
-def _old_share(system: System, scope: Scope) -> int:
-    """Return the share of a service in the crashes at messages, under earlier rules."""
-    kind = kind_of(system, service_of(scope.nodes[0]))
-    if issubclass(kind, Dependency):
-        return 1
-    return 2 if has_client(kind) else 4
 
 
 def last_episodes(system: System, own: Scope) -> Any:

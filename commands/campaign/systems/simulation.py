@@ -16,7 +16,6 @@ from typing import Any
 
 import msgspec
 
-from cluster.masking.mask import Secrets
 from cluster.systems.compose.deployment import containers_of, deployment_in
 from cluster.systems.secrets_around import secrets_in_simulation, secrets_of_system
 from cluster.systems.system import System
@@ -170,11 +169,10 @@ def _simulate(
     with world_errors():
         images = images_for(containers_of(system))
     mask = secrets_of_system(system).mask()
-    secrets = secrets_in_simulation(system, up_to_root=run.rules.masks_up_to_root)
     task = runner.Task(
         deployment=deployment,
         image_roots={node: image.root for node, image in images.items()},
-        secrets=secrets if run.rules.masks_all_secrets else Secrets(),
+        secrets=secrets_in_simulation(system),
         scenario=scenario,
         recorded=recorded or {},
         load=load,

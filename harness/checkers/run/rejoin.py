@@ -69,9 +69,7 @@ class Rejoin:
     name = "rejoin"
     traits = Traits(promise="recovery", judges_part=True, scope="the run")
 
-    def __init__(self, limit_ns: int, *, doubts_repairs: bool = True) -> None:
-        """Only if it `doubts_repairs` is a refusal that outlasts them a cause of its own."""
-        self._doubts_repairs = doubts_repairs
+    def __init__(self, limit_ns: int) -> None:
         self._limit_s = limit_ns / _SECOND_NS
 
     def check(self, run: Run) -> Verdict:
@@ -91,7 +89,7 @@ class Rejoin:
         if repairs := [*self._repairs(run)]:
             facts[REPAIRS] = sum(isinstance(one, Repaired) and not one.error for one in run.trace)
             evidence += capped(repairs)
-            if self._doubts_repairs and not is_downgraded:
+            if not is_downgraded:
                 evidence += self._uncured(done, run)
         return Verdict(valid=not evidence, facts=facts, evidence=evidence)
 

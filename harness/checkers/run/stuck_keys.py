@@ -6,7 +6,7 @@ it: a lock that a crash left behind is enough. The operation ``write-again`` tri
 """
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding, untested
+from harness.checkers.evidence import finding
 from harness.checkers.traits import Traits
 from harness.history.operation import WRITE_AGAIN
 
@@ -16,10 +16,6 @@ class StuckKeys:
 
     name = "keys"
     traits = Traits(promise="progress", judges_part=True, time_may_settle=False, scope="the run")
-
-    def __init__(self, *, must_write: bool = False) -> None:
-        """Without `must_write`, a system that takes no write at all is only unknown."""
-        self._must_write = must_write
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; fact ``keys_written_again``."""
@@ -39,16 +35,10 @@ class StuckKeys:
         ]
         facts = {"keys_written_again": sum(one.value["written"] for one in done)}
         for one in done:
-            if self._must_write and one.value["stuck"] and one.value["refused"]:
+            if one.value["stuck"] and one.value["refused"]:
                 what = (
                     f"no node took a write for {one.value['waited_s']:.0f} s after the last fault; "
                     f"the last error: {one.value['refused']}"
                 )
                 evidence.append(finding(self.name, "takes-writes", what, time_ns=one.time_ns))
-            elif not evidence and one.value["stuck"]:
-                what = (
-                    f"no key took a write for {one.value['waited_s']:.0f} s after the last fault, "
-                    f"not even an unused one; the last error: {one.value['refused']}"
-                )
-                return untested(self.name, facts, what)
         return Verdict(valid=not evidence, facts=facts, evidence=evidence)

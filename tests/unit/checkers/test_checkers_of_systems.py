@@ -21,7 +21,7 @@ from harness.checkers.run.node_agreement import NodeAgreement, differences
 from harness.checkers.signature import cause_in
 from harness.history.operation import NEMESIS, Operation
 from harness.verdict import judge
-from workloads.system_promises import with_newest_rules
+from workloads.system_promises import with_further_rules
 
 NODES = ("n1", "n2", "n3")
 
@@ -296,5 +296,5 @@ def test_only_a_read_after_the_faults_shows_a_loss_if_reads_may_be_stale(
     events = [*done(0, "add", 7), *done(1, "read", [])]
     events += [Operation(process=NEMESIS, type="info", f=CATCH_UP)] * 2
     events += [] if last is None else done(1, "read", last)
-    checker = with_newest_rules("set", "durable", SetFull(linearizable=False))
+    checker = with_further_rules("set", "durable", SetFull(linearizable=False))
     assert checker.check(run_of(events)).valid == valid

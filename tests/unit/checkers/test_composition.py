@@ -18,7 +18,7 @@ from harness.records.failure_cause import signatures_of
 from harness.verdict import judge, results, safety_checkers
 from reports.findings import Context, cards
 from reports.guarantees import guarantees
-from workloads.on_systems import ANY_METHODS, ON_SYSTEMS, on_system
+from workloads.on_systems import ANY_METHODS, ON_SYSTEMS, Clients, on_system
 
 RUN = Run(nodes=("n1",), history=[], trace=[], options={}, final_state={})
 BROKEN = Verdict(valid=False, evidence=[finding("any", "unique", "ticket 1 repeats")])
@@ -44,7 +44,7 @@ def judged(*checkers, run=RUN, errors=0):
 def on_a_system(*checkers, may_exit=False):
     own = reprise.Workload(name="own", generator=None, checkers=checkers)
     rest = {"promise": "", "timeout_ns": 1, "first_start_ns": 0, "nodes": 1}
-    return on_system(own, ANY_METHODS, may_exit=may_exit, **rest)[0].checkers
+    return on_system(own, ANY_METHODS, may_exit=may_exit, clients=Clients(), **rest)[0].checkers
 
 
 @pytest.mark.parametrize("name", [*(one.name for one in on_a_system()), "harness", "stimuli"])
@@ -143,7 +143,7 @@ def test_wrong_data_is_found_in_a_run_that_is_cut_off(workload):
 def test_results_without_traits_are_read_like_those_with_them():
     """Earlier releases stored none."""
     workloads = "append+bank+counter+lock+register+set+watch"
-    new = results(run_store(Store("honest"), workloads, workload_rules=2)[0])
+    new = results(run_store(Store("honest"), workloads)[0])
     old = {name: {"valid": True, "facts": one.facts} for name, one in new.checkers.items()}
 
     assert guarantees([new.replace(checkers=old)]) == guarantees([new])

@@ -278,7 +278,7 @@ def test_the_headline_of_a_night_names_a_thin_search(tmp_path, thin):
     assert ("The search of “db” was thin" in night.index.read_text()) == bool(thin)
 
 
-@pytest.mark.parametrize(("stored", "tonight"), [(0, None), (2, 4), (4, 4), (6, 6), (7, None)])
+@pytest.mark.parametrize(("stored", "tonight"), [(0, None), (2, 4), (4, 4), (7, 7), (8, None)])
 def test_a_reproducer_keeps_the_rules_of_its_episodes(stored, tonight):
     """The reference cluster has no such rules, and stores 0."""
     scenario = with_its_faults(Scenario(workload="set"), stored)

@@ -4,9 +4,7 @@ import ast
 import re
 from pathlib import Path
 
-import pytest
-
-from cluster.rules import FIRST, NEWEST, Rules
+from cluster.rules import NEWEST, Rules
 
 ROOT = Path(__file__).parents[3]
 PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
@@ -32,12 +30,6 @@ def test_a_version_is_compared_in_one_module_only():
 
     assert comparing == ["cluster/rules.py"]
     assert compares_a_version("options.get(WORKLOAD_RULES, 6) < 6")
-
-
-@pytest.mark.parametrize(("version", "switches"), [*enumerate([0, 1, 2, 4, 5, 16, 20, 33], FIRST)])
-def test_a_released_version_gets_no_further_switch(version, switches):
-    """Its stored runs would replay otherwise. A new switch belongs to a new version."""
-    assert sum(getattr(Rules(version), name) for name in SWITCHES) == switches
 
 
 def test_the_newest_rules_have_every_switch():

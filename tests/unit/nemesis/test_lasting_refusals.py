@@ -64,7 +64,7 @@ def test_one_old_failure_is_no_lasting_refusal(later, is_finding):
 @pytest.mark.parametrize("stuck", ["counter/add", "queue/enqueue", "queue/dequeue", "append/txn"])
 def test_one_stuck_workload_among_working_ones_is_no_calm(stuck):
     """The closing crash would cure it."""
-    refusals = Refusals(by_operation=True)
+    refusals = Refusals()
 
     def ends(f, outcome):
         for kind in ("invoke", outcome):
@@ -90,7 +90,7 @@ def test_one_stuck_workload_among_working_ones_is_no_calm(stuck):
 @pytest.mark.parametrize(("outcome", "stopped"), [("ok", []), ("fail", ["pay"]), ("info", ["pay"])])
 def test_a_kind_of_a_promise_that_only_fails_stops_the_faults(outcome, stopped):
     """Another kind works, and a third never has. The ending gives the verdict."""
-    refusals, world = Refusals(by_operation=True), TinyWorld()
+    refusals, world = Refusals(), TinyWorld()
     world.trace = list
     for outcomes in ({"pay": "ok", "visit": "ok"}, {"pay": outcome, "visit": "ok", "new": "fail"}):
         refusals.count_from(0)
@@ -114,7 +114,7 @@ def test_a_kind_of_a_promise_that_only_fails_stops_the_faults(outcome, stopped):
 )
 def test_a_stuck_kind_of_a_shipped_workload_stops_the_faults(f, error, waited_s):
     """An answer costs no wait, and a kind that nobody tries only a short one."""
-    refusals, world = Refusals(by_operation=True), World([])
+    refusals, world = Refusals(), World([])
     world.settings = RunSettings(recovery_ns=2 * SECOND_NS, standstill_ns=SECOND_NS)
     for kind in ("invoke", "ok"):
         refusals.see(Operation(time_ns=0, type=kind, f=f))

@@ -7,17 +7,13 @@ import pytest
 from cluster.worlds.message_points import Message, MessagePoint, MessageWatch, words_of
 from cluster.worlds.tape import Stream
 from harness.errors import UserMistake
-from nemesis.episodes.message_kinds import is_enough, kinds_by_beginning, kinds_in
+from nemesis.episodes.message_kinds import is_enough, kinds_in
 from nemesis.episodes.message_turns import LearnedMessages
 from nemesis.episodes.steps import check_steps
 
 
 def sent(text, *, is_answer=False):
     return Message("n2", tuple(text.split()), is_answer, content=tuple(text.split()))
-
-
-def beginnings(sample):
-    return {" ".join(kind.point.words): kind.sightings for kind in kinds_by_beginning(sample)}
 
 
 def chosen(sample, count):
@@ -37,18 +33,6 @@ def chosen(sample, count):
 def test_a_message_is_known_by_its_first_words(data, words):
     """Ids and lengths are left out."""
     assert " ".join(words_of(data)) == words
-
-
-def test_words_that_do_not_come_again_are_no_part_of_a_kind():
-    """Encrypted messages to one receiver are all of one kind."""
-    sample = [*map(sent, ["put alice", "put bob", "xQ zz", "Lm"])]
-
-    assert beginnings(sample) == {"put": 2, "": 2}
-
-
-def test_an_id_that_looks_like_a_word_makes_no_further_kind():
-    """It would cost a crash."""
-    assert beginnings([sent("job done")] * 3 + [sent("job fade done")]) == {"job done": 3}
 
 
 def test_a_rare_message_gets_its_turn_among_heartbeats():

@@ -10,14 +10,13 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from cluster.rules import Rules
 from cluster.systems.dependency import dependency
 from cluster.systems.services import make_services
 from cluster.systems.system import Node, System
 from cluster.worlds.system.library_logs import library_logs_in
 from cluster.worlds.system.preparation import make_slots
 from commands.campaign.systems.options import system_with_options
-from harness.scenario import WORKLOAD_RULES, Scenario
+from harness.scenario import Scenario
 
 
 class Shop(System):
@@ -30,31 +29,23 @@ class Shop(System):
         return None
 
 
-def service_db(database, rules=8):
+def service_db(database):
     kind = type("WithDatabase", (Shop,), {"services": {"db": database}})
-    scenario = Scenario(workload="set", options={WORKLOAD_RULES: rules})
+    scenario = Scenario(workload="set")
     return make_services(system_with_options(kind, scenario))["db"]
 
 
-@pytest.mark.parametrize("rules", [7, 8])
 @pytest.mark.parametrize(("name", "word"), [("postgresql", "-E UTF8"), ("mariadb", "=utf8mb4")])
-def test_a_database_uses_utf8(name, word, rules):
-    """Their own defaults are SQL_ASCII and latin1, which a stored run keeps."""
-    service, commands = service_db(name, rules), []
+def test_a_database_uses_utf8(name, word):
+    """Their own defaults are SQL_ASCII and latin1."""
+    service, commands = service_db(name), []
     node = Node(
         "db-1", number=1, address="", port=1, data=Path(), folder=Path(), runs=commands.append
     )
 
     service.prepare(node)
 
-    assert (word in str([commands, service.command(node)])) is (rules == 8)
-
-
-def test_a_stored_run_is_prepared_by_its_own_commands():
-    """A simulation would not find the files of other commands, and would run differently."""
-    versions = [Rules(one).newest_with_same_preparation.version for one in (1, 7, 8)]
-
-    assert versions == [7, 7, 8]
+    assert word in str([commands, service.command(node)])
 
 
 def test_options_and_a_size_follow_the_name_of_a_dependency():
@@ -93,12 +84,11 @@ def variables_of_commands(environment, mask):
 
 
 def test_a_command_has_the_variables_of_its_service():
-    """Their passwords are masked before it can print them. Earlier rules give it none."""
+    """Their passwords are masked before it can print them."""
     variables, masked = {"PGPASSWORD": "dummy-winter-garden"}, []
 
     assert variables_of_commands(lambda *_: variables, masked.append) == [variables]
     assert masked[0].passwords == ("dummy-winter-garden",)
-    assert variables_of_commands(lambda *_: variables, None) == [{}]
 
 
 def test_variables_may_depend_on_commands(tmp_path):

@@ -10,9 +10,10 @@ from msgspec.structs import replace
 
 from commands.campaign.systems.plan import all_methods
 from harness.checkers.checker import verdict_word
+from harness.checkers.objects.seen_appends import SeenAppends
 from harness.verdict import Judgement
 from workloads.on_systems import ON_SYSTEMS
-from workloads.system_promises import PROMISES
+from workloads.system_promises import PROMISES, isolation
 
 pytestmark = pytest.mark.slow
 
@@ -186,13 +187,6 @@ BUGS = [
     (CompactsUnasked, "watch", {"compact_percent": 5}, "invalid", "made after the last one"),
     (CompactsUnasked, "watch", {"compact_percent": 0, "read_percent": 0}, "invalid", "nobody had"),
     (NeverCommits, "append", {"promise": "serializable", "length_max": 1}, "invalid", "n1 lacks"),
-    (
-        NeverCommits,
-        "append",
-        {"promise": "serializable", "length_max": 1, "workload_rules": 2},
-        "unknown",
-        "ever read",
-    ),
 ]
 
 
@@ -206,12 +200,22 @@ def test_a_store_that_cheats_in_one_method_does_not_pass(data, workload, options
     assert run_store(Store("honest"), workload, **options)[0].valid is True
 
 
+def test_appends_that_nobody_has_read_are_no_pass_without_the_final_reads():
+    """Reads of empty lists alone are serializable."""
+    _, run = run_store(Store("honest", NeverCommits), "append", length_max=1)
+
+    verdict = SeenAppends(isolation("serializable")).check(run)
+
+    assert verdict.valid == "unknown"
+    assert "ever read" in verdict.evidence[0]["what"]
+
+
 @pytest.mark.parametrize(
     ("data", "workload"), [(NoWrites, "lock"), (NoTransfers, "bank"), (CompactsUnasked, "watch")]
 )
-def test_the_first_rules_keep_their_verdicts(data, workload) -> None:
-    """Runs that were stored with them are repeated with them."""
-    assert run_store(Store("honest", data), workload, workload_rules=1)[0].valid is True
+def test_old_rules_let_no_cheat_pass(data, workload) -> None:
+    """The first release had no check for these."""
+    assert run_store(Store("honest", data), workload, workload_rules=1)[0].valid is not True
 
 
 def test_a_system_may_say_that_it_compacts_by_itself() -> None:

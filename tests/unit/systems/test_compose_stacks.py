@@ -182,20 +182,17 @@ ONE_ATTEMPT = {"deploy": {"restart_policy": {"condition": "on-failure", "max_att
 def test_only_an_exit_that_docker_follows_with_a_start_is_excused(
     keys, exit_code, causes, is_excused
 ):
-    """The worker ends once a second. Earlier rules did not ask for code or count."""
+    """The worker ends once a second."""
     system = stack({"db": REDIS, "worker": {"command": "work", **keys}})
     trace = [
         Stopped(at_ns=at * 10**9, node="worker", incarnation=at, cause=cause, exit_code=exit_code)
         for at, cause in enumerate(causes, 1)
     ]
 
-    def excuses(rules, **more):
-        scenario = Scenario(workload="set", nodes=1, options={WORKLOAD_RULES: rules})
-        return RulesOfRun(resolve(scenario, system)).may_excuse(trace[-1], "", trace, **more)
+    rules = RulesOfRun(resolve(Scenario(workload="set", nodes=1), system))
 
-    assert excuses(6) is is_excused
-    assert excuses(5)
-    assert excuses(6, was_struck=True)
+    assert rules.may_excuse(trace[-1], "", trace) is is_excused
+    assert rules.may_excuse(trace[-1], "", trace, was_struck=True)
 
 
 @pytest.mark.parametrize(("rules", "is_excused"), [(7, True), (8, False)])

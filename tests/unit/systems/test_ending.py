@@ -133,16 +133,15 @@ class OneKeyUnwritable(Data):
         (DirtyBalances, "bank", {}, "bank: balance-invented"),
     ],
 )
-def test_what_the_earlier_rules_let_pass_is_found(data, workload, options, cause):
-    """A correct store passes, and a stored run keeps the verdict of its rules."""
+def test_the_ending_finds_what_the_load_lets_pass(data, workload, options, cause):
+    """A correct store passes."""
     methods = KEYS if workload == "register" else ()
 
-    def judged(data, **more):
-        return results(run_store(Store("honest", data), workload, methods, **options, **more)[0])
+    def judged(data):
+        return results(run_store(Store("honest", data), workload, methods, **options)[0])
 
     assert signatures_of(judged(data))[0].startswith(cause)
     assert judged(Data).valid is True
-    assert judged(data, workload_rules=2).valid is True
 
 
 @pytest.mark.slow

@@ -25,7 +25,7 @@ from harness.checkers.run.episode_facts import MESSAGES_TRIED, EpisodeFacts
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
 from harness.list_entries import fault_and_place, target_and_fault
-from harness.scenario import WORKLOAD_RULES, Drawn, Scenario, dump_scenario
+from harness.scenario import Drawn, Scenario, dump_scenario
 from nemesis.episodes.entry_steps import draw_entry
 from nemesis.episodes.everyday import EVERYDAY, is_at_messages
 from nemesis.episodes.steps import check_steps
@@ -131,16 +131,6 @@ def test_a_cluster_has_entries_for_each_role():
         "system follower": {*of_roles, "missed writes", "replay", "snapshot transfer"},
         "system leader": {*of_roles, "replay"},
     }
-
-
-def test_earlier_rules_keep_their_list():
-    """It has no places, and a cluster has none."""
-    old = {"workload": "set", "options": {"workload_rules": 7}}
-
-    assert {*listed({"system": {LOG: 9}}, system="redis", **old)} == {
-        f"system: {fault}" for fault in (*OF_OWN, "burst", "power loss")
-    }
-    assert not listed(system="etcd", nodes=3, **old)
 
 
 def test_each_place_that_was_seen_gets_its_faults_and_the_rare_one_first():
@@ -451,15 +441,12 @@ def test_entries_end_with_a_wait_for_work_and_strike_busy_and_idle_services():
     assert {"await-busy", "hold-writes"} <= drawn["db: power loss"]
 
 
-@pytest.mark.parametrize(
-    ("system", "rules", "pauses"),
-    [("two_workers.py", 8, 2), ("two_workers.py", 7, 1), ("shop_system.py", 8, 1)],
-)
-def test_one_of_several_workers_is_paused_twice(system, rules, pauses):
+@pytest.mark.parametrize(("system", "pauses"), [("two_workers.py", 2), ("shop_system.py", 1)])
+def test_one_of_several_workers_is_paused_twice(system, pauses):
     """The work that has begun may be that of its peer."""
     known = Path(__file__).parents[3] / "benchmarks/everyday/known"
     drawn = Drawn(kind=EVERYDAY, entries=("worker: long pause",))
-    fields = {"system": str(known / system), "nodes": 1, "options": {WORKLOAD_RULES: rules}}
+    fields = {"system": str(known / system), "nodes": 1}
     run = resolve(Scenario(workload="jobs", nemesis=["episodes"], drawn=drawn, **fields))
 
     steps = draw_entry(planned_entries(run)[0], "worker-1", 20, Stream("entry", 1))

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from cluster.systems.caught_at_top import mark_caught
-from cluster.systems.last_words import blamed_connection, failure_after_outage, reports_corruption
+from cluster.systems.last_words import failure_after_outage, reports_corruption
 from cluster.trace import Stopped
 from commands.campaign.systems.exit_rules import gives_up
 
@@ -77,7 +77,6 @@ def test_a_report_after_a_lost_connection_is_seen(report):
 def test_an_ordinary_exit_at_a_broken_connection_is_recognised(output):
     """Neither leaks nor a report that the program has survived make it a crash."""
     assert is_allowed(output)
-    assert blamed_connection(output)
     assert not reports_corruption(output)
 
 

@@ -10,7 +10,7 @@ from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.possible_triggers import ACTIONS, STEPS_INSTEAD
 from commands.cli import main
 from harness.errors import UserMistake
-from harness.scenario import WORKLOAD_RULES, Scenario
+from harness.scenario import Scenario
 
 WORLDS = Path(__file__).parents[3] / "cluster" / "worlds"
 
@@ -72,11 +72,6 @@ def test_a_trigger_that_cannot_fire_is_refused(when, system, nodes, says):
 def test_a_trigger_that_systems_fire_is_taken(when):
     """These are the events that their worlds record."""
     check(when)
-
-
-def test_a_scenario_under_earlier_rules_is_not_refused():
-    """Its run may have failed although that fault never came."""
-    check({"event": "snapshot"}, options={WORKLOAD_RULES: 7})
 
 
 def test_the_advised_steps_can_be_written_as_they_stand():

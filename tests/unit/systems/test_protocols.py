@@ -25,7 +25,7 @@ from cluster.worlds.hosts.docker.system_hosts import ContainerHosts
 from commands.campaign.systems.known_client import known_methods
 from commands.campaign.systems.options import system_with_options
 from commands.campaign.systems.went_through import left_out, went_through
-from harness.scenario import WORKLOAD_RULES, Scenario
+from harness.scenario import Scenario
 
 LOSS = "set: acknowledged-survives (lost); after: a power loss"
 
@@ -277,19 +277,15 @@ def test_docker_does_not_get_host_gateway():
 
 
 def test_an_etcd_that_demands_a_login_is_not_ready_without_one(monkeypatch):
-    """Under earlier rules it is asked only for its status, so that stored runs replay."""
+    """Its status alone would not show that."""
 
     async def ask(_client, what, _body):
         if what != "maintenance/status":
             raise RuntimeError("etcdserver: user name is empty")
         return {"leader": "1"}
 
-    def ready(rules):
-        scenario = Scenario(workload="set", options={WORKLOAD_RULES: rules})
-        asyncio.run(system_with_options(system("etcd"), scenario).ready(node("db")))
-
+    server = system_with_options(system("etcd"), Scenario(workload="set"))
     monkeypatch.setattr(etcd.Client, "ask", ask)
 
-    ready(6)
     with pytest.raises(RuntimeError, match=LOGIN_REFUSED):
-        ready(7)
+        asyncio.run(server.ready(node("db")))

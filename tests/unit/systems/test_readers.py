@@ -5,7 +5,6 @@ import asyncio
 import pytest
 
 from cluster.requests import ok, unknown
-from cluster.rules import Rules
 from harness.runner.timeouts import ClientTimeouts
 from workloads.system_client import Clients, NodeCaller, Unsuccessful, _Tried
 
@@ -34,21 +33,18 @@ class Node:
 
 
 @pytest.mark.parametrize(
-    ("nodes", "version", "durations_ns", "answered"),
+    ("nodes", "durations_ns", "answered"),
     [
-        (3, 8, [500, 500], [True, True]),
-        (3, 8, [500, 10, 500], [True, True, False]),
-        (1, 8, [10, 500], [True, True]),
-        (1, 7, [500], [False]),
+        (3, [500, 500], [True, True]),
+        (3, [500, 10, 500], [True, True, False]),
+        (1, [10, 500], [True, True]),
     ],
-    ids=["slow cluster", "quick cluster", "single node", "earlier rules"],
+    ids=["slow cluster", "quick cluster", "single node"],
 )
-def test_a_reader_hurries_only_a_node_of_a_cluster_that_can_be_quick(
-    nodes, version, durations_ns, answered
-):
+def test_a_reader_hurries_only_a_node_of_a_cluster_that_can_be_quick(nodes, durations_ns, answered):
     """Or a correct system with slow reads would never give its first answer."""
     names = tuple(f"n{number + 1}" for number in range(nodes))
-    clients = Clients(nodes=names, threads=0, readers=1, rules=Rules(version))
+    clients = Clients(nodes=names, threads=0, readers=1)
     timeouts = ClientTimeouts(TIMEOUT_NS)
     reader = NodeCaller(Node(durations_ns), "n1", timeouts, _Tried(), clients=clients)
 

@@ -102,11 +102,11 @@ def test_an_episode_finds_a_line_with_and_without_its_stars(tmp_path, pattern):
     slot = SimpleNamespace(_log_text=lambda _: ("up\njoined ring-0-a", 19))
 
     with masking(tmp_path, Secrets(values=("ring-0-a",)), ()):
-        assert NodeSlot.find_log_line(slot, 0, pattern, unmasked=True) == ("joined ***", 19)
+        assert NodeSlot.find_log_line(slot, 0, pattern) == ("joined ***", 19)
 
 
 def test_files_of_variables_count_up_to_the_root_of_the_repository(tmp_path, monkeypatch):
-    """Not above it, and not without one. A simulation under earlier rules does not know them."""
+    """Not above it, and not without one. A simulation knows them too."""
     (folder := tmp_path / "shop/api/tests").mkdir(parents=True)
     monkeypatch.chdir(folder)
     monkeypatch.setattr(os, "environ", {})
@@ -118,4 +118,4 @@ def test_files_of_variables_count_up_to_the_root_of_the_repository(tmp_path, mon
     (tmp_path / "shop/.git").touch()
 
     assert secrets_of_system(system).values == ("dummy-of-the-api", "dummy-of-the-shop")
-    assert secrets_in_simulation(system, up_to_root=False) == Secrets()
+    assert secrets_in_simulation(system) == secrets_of_system(system)

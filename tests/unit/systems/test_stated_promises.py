@@ -304,18 +304,15 @@ def test_a_kind_that_stops_with_the_last_fault_is_a_cause(workload):
 
 
 @pytest.mark.parametrize(
-    ("stuck_s", "refusals", "rules", "valid"),
+    ("stuck_s", "refusals", "valid"),
     [
-        (1e6, [], 8, "unknown"),
-        (1e6, [], 7, True),
-        (1e6, ["being changed"], 8, True),
-        (LOAD_S / 2 + 2, [], 8, True),
+        (1e6, [], "unknown"),
+        (1e6, ["being changed"], True),
+        (LOAD_S / 2 + 2, [], True),
     ],
 )
-def test_a_listed_value_that_fails_to_the_end_forbids_a_pass(run, stuck_s, refusals, rules, valid):
-    """The write works for the other values. A declared refusal is an answer, and earlier rules
-    do not try the value again.
-    """
+def test_a_listed_value_that_fails_to_the_end_forbids_a_pass(run, stuck_s, refusals, valid):
+    """The write works for the other values. A declared refusal is an answer."""
 
     class Locks(Data):
         def increment(self, amount):
@@ -331,7 +328,7 @@ def test_a_listed_value_that_fails_to_the_end_forbids_a_pass(run, stuck_s, refus
     def is_counted(self, count):
         assert count >= 0
 """
-    result = results(run(body, Store("honest", Locks), workload_rules=rules))
+    result = results(run(body, Store("honest", Locks)))
 
     assert result.valid == valid
     if valid is not True:

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.backtraces import crash_behind
-from cluster.systems.last_words import blamed_connection, is_about_outage, uncaught_in
+from cluster.systems.last_words import is_about_outage, uncaught_in
 from cluster.telling_line import telling_line
 from cluster.worlds.disks.recording import source_lines
 from cluster.worlds.disks.recording.source_lines import SourceLine, is_runtime, is_standard
@@ -67,12 +67,11 @@ def are_about_outage(output):
     ],
 )
 def test_the_root_of_an_error_of_node_decides(form, error, is_of_connection):
-    """Neither the heading of an event nor the error around it. Earlier rules saw only those."""
+    """Neither the heading of an event nor the error around it."""
     output = form.replace("ERROR", error)
 
     assert crash_behind(telling_line(output), output).error == error
     assert are_about_outage(output) == [is_of_connection]
-    assert not blamed_connection(output)
 
 
 def test_the_cause_of_an_error_that_node_has_survived_excuses_nothing():

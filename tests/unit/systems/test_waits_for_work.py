@@ -5,7 +5,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.rules import Rules
 from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.run_signals import RunSignals
 from harness.generator import SECOND_NS
@@ -17,8 +16,8 @@ class SlowWorker:
 
     answers, changes, only_reads = 1, 0, False
 
-    def __init__(self, reads, version):
-        self.awaited, self.rules = [None] * reads, Rules(version)
+    def __init__(self, reads):
+        self.awaited = [None] * reads
         self.signals = RunSignals(backlogs=[self])
         self.settings = RunSettings(standstill_ns=5 * SECOND_NS)
         self.time_ns = self.thin_ns = 0
@@ -40,10 +39,10 @@ class SlowWorker:
         pass
 
 
-@pytest.mark.parametrize(("reads", "version", "thin_s"), [(1, 8, 1), (5, 8, 0), (1, 7, 0)])
-def test_one_read_that_shows_all_work_is_polled_thinly_after_a_second(reads, version, thin_s):
+@pytest.mark.parametrize(("reads", "thin_s"), [(1, 1), (5, 0)])
+def test_one_read_that_shows_all_work_is_polled_thinly_after_a_second(reads, thin_s):
     """Several reads need the full rate, or their work would seem to stand still."""
-    world = SlowWorker(reads, version)
+    world = SlowWorker(reads)
     steps = WorkSteps(SimpleNamespace(world=world), None, None)
 
     assert asyncio.run(steps.earlier_work_is_done())

@@ -68,6 +68,9 @@ class World:
     def connect(self, _node: str) -> Connection:
         return self.connection
 
+    def trace(self) -> list[Any]:
+        return []
+
     async def sleep(self, _duration_ns: int) -> None:
         pass
 
@@ -137,12 +140,12 @@ def test_a_failed_read_is_a_definite_failure() -> None:
 
 
 def test_a_set_needs_no_more_than_keys() -> None:
-    """Each element is a key; a read asks for everything that was ever added."""
+    """Each element is a key; the first one is read at once, and a read asks for all of them."""
     line = Connection(read=ok(3), write=ok())
     added, read = carried("set", KEY_VALUE, line, Operation(f="add", value=3), Operation(f="read"))
 
     assert (added.type, read.value) == ("ok", [3])
-    assert line.calls == [("write", "e3", 3), ("read", "e3")]
+    assert line.calls == [("write", "e3", 3), ("read", "e3"), ("read", "e3")]
 
 
 def test_few_of_the_refused_elements_are_read() -> None:
@@ -198,6 +201,9 @@ class SlowWorld(WallTimeline):
         super().__init__()
         self.lost = lost
         self.connections = 0
+
+    def trace(self) -> list[Any]:
+        return []
 
     def connect(self, node: str) -> SlowWorld:
         self.connections += 1

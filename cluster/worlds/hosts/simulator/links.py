@@ -45,8 +45,6 @@ class Links:
         self.without_power: set[str] = set()
         """The nodes that no packet of another node reaches, also after `heal`."""
         self._used: set[Link] = set()
-        self.with_bytes: set[Link] = set()
-        """The links on which TCP has delivered bytes since `watch_replies`."""
         self._draw = draw
         self._cut: Sequence[Link] = ()
         self._shut: Sequence[Link] = ()
@@ -90,15 +88,6 @@ class Links:
             node: [peer for peer in self._nodes if peer != node and (node, peer) in self._used]
             for node in self._nodes
         }
-
-    def watch_replies(self, server: str) -> None:
-        """Note from now on to which nodes `server` sends bytes."""
-        self.with_bytes = {link for link in self.with_bytes if self._carrier(link)[0] != server}
-
-    def has_lost_touch(self, client: str, server: str) -> bool:
-        """Return whether `client` has used `server`, but got no bytes since `watch_replies`."""
-        has_used = (client, server) in map(self._carrier, self._used)
-        return has_used and (server, client) not in map(self._carrier, self.with_bytes)
 
     def loses(self, link: Link) -> bool:
         """Return whether a packet that should arrive now is lost, so that it must be sent again."""

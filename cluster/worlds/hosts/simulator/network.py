@@ -384,7 +384,6 @@ class Network:
             count = len(data)  # unlike a Unix socket, TCP lets the peer write after SHUT_RD
         end.packets.popleft()
         self._between_nodes += CLIENTS not in end.link
-        self._links.with_bytes.add(end.link)
         end.under_way -= count
         receiver.received_ns = self._scheduler.clock[NOW]
         end.stuck_since_ns = 0
