@@ -42,6 +42,16 @@ class Rules:
 
     Steps name nodes by their roles, so only the run can tell which one is the last.
     """
+    parses_json_lines = _Since(6)
+    """`HttpClient` returns a body in JSON Lines as a list.
+
+    The client that a run has kept may expect a single line as it is.
+    """
+    commands_get_variables = _Since(8)
+    """`Node.run` has the variables of the node's service.
+
+    A command of the system that a run has kept may do something else with them.
+    """
     counts_opens = _Since(8)
     """For the step ``arm-disk``, an open that empties a file is a truncate.
 
@@ -63,10 +73,13 @@ class Rules:
         """Whether a scenario must name this version to get it."""
         return self.version < NEWEST
 
-    @property
-    def for_todays_system(self) -> "Rules":
-        """The rules for an old scenario that runs on today's files, which may describe a stack."""
-        return Rules(max(self.version, 4))
+    def needed_by(self, steps: Collection[str]) -> "Rules":
+        """Return the newest rules under which `steps` mean what they do under these."""
+        if not self.restores_singly and any(step.startswith("cut ") for step in steps):
+            return Rules(4)
+        if not self.counts_opens and any(" truncate " in step for step in steps):
+            return Rules(7)
+        return Rules(NEWEST)
 
     @property
     def notice(self) -> str:
@@ -83,8 +96,9 @@ NEWEST_RULES: Final = Rules()
 def rules_of_keys(keys: Collection[str]) -> Rules:
     """Return the rules for a scenario that Reprise has written, and that has left its run.
 
-    Each release writes all the keys that it knows, so these tell its age.
+    Each release writes all the keys that it knows, so these tell its age. But a0d16630, with
+    version 4, has the keys of bb0d2ea6; docs/earlier-releases.md says what its users must do.
     """
     if "must_strike" in keys:
         return NEWEST_RULES
-    return Rules(7 if "accept" in keys else FIRST).for_todays_system
+    return Rules(7 if "accept" in keys else FIRST)

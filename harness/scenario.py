@@ -232,6 +232,12 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         named = {WORKLOAD_RULES: oldest.version} if oldest.is_outdated else {}
         return replace(self, options={**self.options, **named})
 
+    def with_steps_under(self, rules: Rules) -> "Scenario":
+        """Like `under`, but only as far as its steps need, because it runs on today's system."""
+        episodes = [fault.value.get("steps") for fault in self.faults]
+        steps = [str(step) for episode in episodes if isinstance(episode, list) for step in episode]
+        return self.under(rules.needed_by(steps))
+
     @property
     def simulated(self) -> bool:
         """Whether its runs take place in virtual time, and thus repeat exactly."""
@@ -273,15 +279,9 @@ def load_scenario(text: str, known: Known) -> Scenario:
     check_names(scenario, known)
     if not _is_dumped(raw):  # a stored run must open, whatever its release has let pass
         refuse_empty_episodes(scenario)
-    elif _has_steps_without_rules(scenario):
-        return scenario.under(rules_of_keys(raw))
+    elif scenario.system != REFERENCE and WORKLOAD_RULES not in scenario.options:
+        return scenario.with_steps_under(rules_of_keys(raw))
     return scenario
-
-
-def _has_steps_without_rules(scenario: Scenario) -> bool:
-    """Return whether a system's steps do not say how they are read, as in a regression test."""
-    has_steps = any("steps" in fault.value for fault in scenario.faults)
-    return has_steps and scenario.system != REFERENCE and WORKLOAD_RULES not in scenario.options
 
 
 def refuse_empty_episodes(scenario: Scenario) -> None:

@@ -16,7 +16,7 @@ from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.faults import planned_entries
 from commands.campaign.systems.resolved_run import resolve
 from commands.cli.error_handling import run_command
-from harness.errors import UserMistake
+from harness.errors import HarnessError, UserMistake
 from harness.scenario import dump_scenario, load_scenario
 from tests.property.nemesis.test_links_of_episodes import first_wrong_step
 
@@ -40,6 +40,43 @@ command = ["sh", "-c", '''
 echo pid >{data}/file
 redis-server --port {port} --protected-mode no --appendonly yes --appendfsync always &
 while sleep 0.1; do echo pid >{data}/file; done''']
+"""
+OLD_SYSTEM = """
+import sys
+from reprise import HttpClient, System
+
+SERVER = '''
+import json, socket
+server, added = socket.create_server(("", 8000)), []
+while True:
+    with server.accept()[0] as client:
+        if request := client.recv(1000):
+            added += map(int, request.split()[1][1:].split())
+            head = "HTTP/1.0 200 OK\\\\nContent-Type: application/x-ndjson\\\\n\\\\n"
+            client.send((head + json.dumps({"added": added})).encode())
+'''
+
+class Client(HttpClient):
+    def add(self, element):
+        self.get(f"/{element}")
+
+    def elements(self):
+        return self.get("/")["added"]
+
+class Old(System):
+    port = 8000
+
+    def environment(self, node):
+        return {"ROLE": "server"}
+
+    def prepare(self, node):
+        node.run(["sh", "-c", 'test -z "$ROLE"'])
+
+    def command(self, node):
+        return [sys.executable, "-S", "-c", SERVER]
+
+    def client(self, node):
+        return Client(node)
 """
 
 
@@ -86,7 +123,7 @@ def test_a_restart_policy_without_a_condition_still_restarts(on_compose, version
 @pytest.mark.parametrize(
     ("unknown_keys", "differing"),
     [(["accept", "must_strike"], "restore majority"), (["must_strike"], None)],
-    ids=["912d6c69", "a0d16630"],
+    ids=["912d6c69", "bb0d2ea6"],
 )
 def test_nodes_that_were_cut_off_together_still_return_together(unknown_keys, differing):
     """The model of the links is today's, so it names the step that has another meaning."""
@@ -112,6 +149,22 @@ def test_a_crash_at_a_truncate_still_passes_over_opens(tmp_path, require, unknow
     result = reprise.run(scenario=scenario, folder=tmp_path, store=tmp_path / "store")
 
     assert result.facts["kills"] == kills
+
+
+@pytest.mark.real
+def test_a_kept_system_still_gets_one_json_line_as_it_is_and_no_variables_for_commands(tmp_path):
+    """Its client expects no list, and its command fails with the variables of the server."""
+    (system := tmp_path / "old.py").write_text(OLD_SYSTEM)
+    load = {"world": "sim", "seed": 0, "time_limit_s": 0.5, "nemesis": ["none"]}
+
+    def run(version):
+        options = {"workload_rules": version, "recovery_timeout_s": 1}
+        return reprise.run("set", system=str(system), store=tmp_path, options=options, **load)
+
+    assert run(5).valid is True
+    assert run(6).valid is not True
+    with pytest.raises(HarnessError, match="ROLE"):
+        run(8)
 
 
 def test_a_fault_may_still_wait_for_an_event_that_never_comes():

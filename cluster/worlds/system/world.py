@@ -232,7 +232,8 @@ class SystemWorld(Recovery):
         return slot.host.log.open("rb")
 
     def _make_nodes(self) -> None:
-        self._slots.update(make_slots(self.system, self.nodes, self._hosts, mask=self._mask))
+        mask = self._mask if self.rules.commands_get_variables else None
+        self._slots.update(make_slots(self.system, self.nodes, self._hosts, mask=mask))
         for name in by_service(self.nodes):
             self._leaderships[name] = Leadership(self._slots_of(name), self._record)
         for name, slot in self._slots.items():
@@ -329,7 +330,8 @@ class SystemWorld(Recovery):
     def connect(self, node: str) -> SystemConnection:
         """See `World`. Calls the methods of the system's client."""
         slot = self._slots[node]
-        slot.node._life = slot.life  # noqa: SLF001 - not for users
+        slot.node._life = slot.life  # noqa: SLF001 - these two are not for users
+        slot.node._parses_json_lines = self.rules.parses_json_lines  # noqa: SLF001
         return SystemConnection(
             self.system, slot.node, slot.serve, self._writes_go, self.fail, service=slot.service
         )

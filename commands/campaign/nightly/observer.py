@@ -257,4 +257,6 @@ def _settings(step: Step, scenario: Scenario, left_out: str = "") -> str:
     keys = {
         name: value for name, value in msgspec.to_builtins(scenario).items() if name not in ignored
     }
+    if scenario.faults:  # such an entry is a reproducer, which another release may run differently
+        keys["release"] = release()
     return digest([keys, step.kind, step.all_workloads])

@@ -91,7 +91,7 @@ def for_today(
 
 def with_its_faults(stored: Scenario, rules: int) -> Scenario:
     """Return a scenario that ran under `rules`, so that its steps keep their meaning."""
-    return stored.under(Rules(rules).for_todays_system) if rules else stored
+    return stored.with_steps_under(Rules(rules)) if rules else stored
 
 
 class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
@@ -158,14 +158,16 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
     def _attempts(self, cause: KnownCause, run: RunFolder) -> tuple[Attempt, Scenario]:
         """Return the `run` that has failed, and the scenario that repeats it with other seeds."""
         stored = load_scenario(run.read_scenario(), self.known)
-        stored = replace(stored, must_strike=False)  # `lack_of` compares the faults of the runs
-        stored = repeatable = with_its_faults(stored, run.read_results().workload_rules)
+        # `lack_of` compares the faults of the runs, so they need not strike.
+        stored = repeatable = replace(stored, must_strike=False)
         subject = subject_of(stored.system)
         if not subject.quick_seeds:  # slow seeds cannot wait for the same faults to come by chance
             with suppress(UserMistake):  # the faults of a user's nemesis cannot be written down
                 repeatable = subject.repeating.in_world(run, stored, stored.world)
+        rules = run.read_results().workload_rules
+        then, now = cause.example_options, self.observer.options
         stored, repeatable = (
-            for_today(scenario, self.today, cause.example_options, self.observer.options)
+            for_today(with_its_faults(scenario, rules), self.today, then, now)
             for scenario in (stored, repeatable)
         )
         prepare(repeatable)

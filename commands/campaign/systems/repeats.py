@@ -282,7 +282,7 @@ def fix_line(summary: Mapping[str, Any], *, all_passed: bool = False) -> str:
     if summary.get("has_other_release"):
         return (
             "  result:    unknown: Reprise has changed too, and may miss this failure; "
-            "shrink the run with the old program first"
+            "first shrink the run with the copy of the program that it has kept"
         )
     result = "the fix seems to work" if all_passed else "this failure did not come back"
     return f"  result:    {result} (exit code 2: not reproduced); search again to confirm"

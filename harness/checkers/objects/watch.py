@@ -55,21 +55,25 @@ class Watch:
         ticks=(Tick("watchers got every change once and in order", "{watch_events:event}"),),
     )
 
-    def __init__(self, *, compactions: Literal["asked", "any"] | None = None) -> None:
-        """`compactions` are those that the system may make; None believes its reports."""
-        self._compactions = compactions
+    def __init__(
+        self, *, compactions: Literal["asked", "any"] | None = None, by_key: bool = True
+    ) -> None:
+        """`compactions` are those that the system may make; None believes all that it reports.
+        Without `by_key` a revision stands for the first change that has it, and others are ignored.
+        """
+        self._compactions, self._by_key = compactions, by_key
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``watch_events``, ``watches_wrong``."""
         operations = paired(run.history)
         watches = [one for one in operations if one.f == "watch" and one.ok]
-        changes = _Changes(operations)
+        changes = _Changes(operations, by_key=self._by_key)
         # All events are learned first: a later watch may show what an earlier one lacks.
         false = [[*changes.learn(watch)] for watch in watches]
         known = sorted(changes.known.values(), key=_REVISION)
         evidence = []
         for watch, problems in zip(watches, false, strict=True):
-            found = [*_disorder(watch), *problems, *_missing(watch, known)]
+            found = [*_disorder(watch, changes), *problems, *_missing(watch, known, changes)]
             for invariant, what, others in found[:1]:
                 evidence.append(finding(self.name, invariant, what, **shown(*others, watch)))
         if self._compactions:
@@ -78,18 +82,19 @@ class Watch:
                 evidence.append(finding(self.name, "compaction-invented", what, **shown(*named)))
         events = sum(len(watch.result["events"]) for watch in watches)
         facts = {"watch_events": events, "watches_wrong": len(evidence)}
-        # These come first, because they explain what the watches got.
-        evidence[:0] = [
-            finding(self.name, invariant, what, **shown(*named))
-            for invariant, what, named in _not_rising(acknowledged_changes(operations))
-        ]
+        if self._by_key:  # these come first, because they explain what the watches got
+            evidence[:0] = [
+                finding(self.name, invariant, what, **shown(*named))
+                for invariant, what, named in _not_rising(acknowledged_changes(operations))
+            ]
         return concluded(self.name, facts, evidence, idle="" if events else "no watch got an event")
 
 
 class _Changes:
     """What clients tried to change, and the changes that are `known`, by their `place`."""
 
-    def __init__(self, operations: list[Paired]) -> None:
+    def __init__(self, operations: list[Paired], *, by_key: bool) -> None:
+        self._by_key = by_key
         self.known: dict[tuple[int, Any], _Change] = {}
         self._writes = {tuple(one.argument[:2]): one for one in operations if one.f == "write"}
         self._placed: dict[Any, _Change] = {}
@@ -101,10 +106,14 @@ class _Changes:
             if one.type == "info" and one.f == "delete":
                 self._open_deletes.setdefault(one.argument[0], []).append(one)
 
+    def place(self, revision: int, key: Any) -> tuple[int, Any]:
+        """Return what no two changes have in common."""
+        return revision, key if self._by_key else None
+
     def learn(self, watch: Paired) -> Iterator[_Problem]:
         """Add the events of `watch`, and yield those that no client made."""
         for revision, key, value in watch.result["events"]:
-            known = self.known.get((revision, key))
+            known = self.known.get(self.place(revision, key))
             if known is not None and (known.key, known.value) == (key, value):
                 continue
             event = _Change(revision, key, value, watch)
@@ -131,7 +140,7 @@ class _Changes:
         return write is not None and write.possible and write.called < event.witness.returned
 
     def _add(self, change: _Change) -> None:
-        self.known.setdefault((change.revision, change.key), change)
+        self.known.setdefault(self.place(change.revision, change.key), change)
         if change.value is not None:
             self._placed[change.key, change.value] = change
 
@@ -157,31 +166,31 @@ def _not_rising(acknowledged: list[Paired]) -> Iterator[_Problem]:
         begun_last[change.key] = max(latest, change, key=attrgetter("witness.called"))
 
 
-def _disorder(watch: Paired) -> Iterator[_Problem]:
+def _disorder(watch: Paired, changes: _Changes) -> Iterator[_Problem]:
     """Yield the first event that comes again, or whose revision falls."""
     after = last = watch.result["after"]
     seen = set()
     for revision, key, _ in watch.result["events"]:
         if revision <= after:
             yield "event-repeated", f"a watch after revision {after} got revision {revision}", []
-        elif (revision, key) in seen:
+        elif changes.place(revision, key) in seen:
             yield "event-repeated", f"a watch got revision {revision} twice", []
         elif revision < last:
             yield "events-in-order", f"a watch got revision {revision} after revision {last}", []
         else:
-            seen.add((revision, key))
+            seen.add(changes.place(revision, key))
             last = revision
             continue
         return
 
 
-def _missing(watch: Paired, known: list[_Change]) -> Iterator[_Problem]:
+def _missing(watch: Paired, known: list[_Change], changes: _Changes) -> Iterator[_Problem]:
     """Yield the first change that `watch` has passed without an event; `known` is in order."""
     after, got = watch.result["after"], {event[0] for event in watch.result["events"]}
     end = max([watch.result.get("until", after), *got])
     due = known[bisect_right(known, after, key=_REVISION) : bisect_right(known, end, key=_REVISION)]
-    places = {(revision, key) for revision, key, _ in watch.result["events"]}
-    if lacking := [one for one in due if (one.revision, one.key) not in places]:
+    places = {changes.place(revision, key) for revision, key, _ in watch.result["events"]}
+    if lacking := [one for one in due if changes.place(one.revision, one.key) not in places]:
         first = lacking[0]
         is_compacted = watch.result.get("compacted") == after
         since = "a compaction up to revision" if is_compacted else "revision"

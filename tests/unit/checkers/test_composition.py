@@ -144,6 +144,11 @@ def test_results_without_traits_are_read_like_those_with_them():
     """Earlier releases stored none."""
     workloads = "append+bank+counter+lock+register+set+watch"
     new = results(run_store(Store("honest"), workloads)[0])
+    # These checkers are younger than the stored traits.
+    younger = ("read-back", "last values", "writes", "accounts", "client", "replies")
+    new = new.replace(
+        checkers={name: new.checkers[name] for name in new.checkers if name not in younger}
+    )
     old = {name: {"valid": True, "facts": one.facts} for name, one in new.checkers.items()}
 
     assert guarantees([new.replace(checkers=old)]) == guarantees([new])

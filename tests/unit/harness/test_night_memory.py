@@ -6,11 +6,14 @@ import json
 import shutil
 import subprocess
 import xml.etree.ElementTree as ET
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
 
+from commands.campaign.nightly import observer
 from commands.campaign.nightly.project import inputs_of
 from commands.campaign.nightly.pruning import prune
 from commands.campaign.nightly.reproducers import for_today, with_its_faults
@@ -28,7 +31,7 @@ from harness.records.night_memory import (
 )
 from harness.records.night_plan import NightPlan
 from harness.records.night_progress import Done
-from harness.scenario import Scenario
+from harness.scenario import At, FaultEntry, Scenario
 from harness.store import Store
 from reports.night_page import write_pages
 from reports.site.server import make_app
@@ -278,9 +281,34 @@ def test_the_headline_of_a_night_names_a_thin_search(tmp_path, thin):
     assert ("The search of “db” was thin" in night.index.read_text()) == bool(thin)
 
 
-@pytest.mark.parametrize(("stored", "tonight"), [(0, None), (2, 4), (4, 4), (7, 7), (8, None)])
-def test_a_reproducer_keeps_the_rules_of_its_episodes(stored, tonight):
+@pytest.mark.parametrize(
+    ("stored", "step", "tonight"),
+    [
+        (0, "cut others", None),
+        (2, "cut others", 4),
+        (7, "cut others", None),
+        (2, "kill leader", None),
+        (2, "arm-disk n1 kill before truncate log 1", 7),
+        (8, "arm-disk n1 kill before truncate log 1", None),
+    ],
+)
+def test_a_reproducer_keeps_the_rules_of_its_episodes(stored, step, tonight):
     """The reference cluster has no such rules, and stores 0."""
-    scenario = with_its_faults(Scenario(workload="set"), stored)
+    episode = FaultEntry(f="episode", when=At(time_s=0), value={"steps": [step]})
+
+    scenario = with_its_faults(Scenario(workload="set", faults=[episode]), stored)
 
     assert scenario.options.get("workload_rules") == tonight
+
+
+@pytest.mark.parametrize(
+    ("faults", "rates"), [([], 1), ([FaultEntry(f="kill", when=At(time_s=1))], 2)]
+)
+def test_an_entry_with_exact_faults_has_a_rate_for_each_release(monkeypatch, faults, rates):
+    """After an upgrade its fault may miss the bug every time."""
+    step, sources = SimpleNamespace(kind="run", all_workloads=False), set()
+    for release in ("old", "new"):
+        monkeypatch.setattr(observer, "release", partial(str, release))
+        sources.add(observer._settings(step, Scenario(workload="set", faults=faults)))
+
+    assert len(sources) == rates
