@@ -26,6 +26,7 @@ _OF_RUNS = (
     "tests/unit/checkers/test_signatures.py",
     "tests/unit/checkers/test_finding_order.py",
     "tests/unit/harness/test_verdict.py",
+    "tests/unit/harness/test_verdict_of_several_findings.py",
     "tests/unit/checkers/test_composition.py",
     "tests/unit/harness/test_shrinking.py",
 )

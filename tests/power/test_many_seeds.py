@@ -58,7 +58,8 @@ from tests.unit.systems.test_promise_model import (
     test_a_users_register_agrees_with_the_shipped_checker,
 )
 
-pytestmark = [pytest.mark.long("seeds")]
+# Some compute for minutes, and get only a quarter of a core beside tests with real nodes.
+pytestmark = [pytest.mark.long("seeds"), pytest.mark.timeout(3600)]
 
 
 @pytest.fixture(scope="module")

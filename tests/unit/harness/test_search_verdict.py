@@ -134,3 +134,11 @@ def test_a_seed_runs_again_once_and_only_if_there_is_time():
     assert [second_try(replace(first, attempt=one), 100.0) for one in tries] == [None] * 3
     assert second_try(first, 4.0) is None
     assert [can_confirm(first, left_s) for left_s in (4.0, 5.0)] == [False, True]
+
+
+@pytest.mark.parametrize(("state", "valid"), [(COUNTED, "unknown"), (REPLACED, True)])
+def test_runs_that_an_accepted_cause_has_stopped_weigh_only_if_they_count(state, valid):
+    """The valid run has had no fault, so it cannot make up for one that has."""
+    stopped = seed("unknown", {"kills": 1}, state=state, is_masked=True)
+
+    assert judge_search([seed(), stopped], Demands(), 1.0).valid == valid
