@@ -138,7 +138,7 @@ def without_times(found: dict[str, Any]) -> dict[str, Any]:
     for cause in found["causes"]:
         del cause["run"]
     found["thin"].pop("budget", None)  # estimated from the time that the seeds took
-    other = ("wall_s", "cpu_s", "command", "run", "report", "coverage")
+    other = ("started", "wall_s", "cpu_s", "command", "run", "report", "coverage")
     return {name: value for name, value in found.items() if name not in other}
 
 
