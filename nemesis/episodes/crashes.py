@@ -91,7 +91,7 @@ class Crashes:
         await wait_until(self._faults.world, all_struck, limit_ns, _POLL_NS)
         armed, is_on_disk = self._armed, not self._pattern
         await self.disarm()
-        if is_on_disk:
+        if armed and is_on_disk:
             # A client may learn of a crash before the end of the process is noticed.
             crashed_at = cast("DiskCrashes", self._world).crashed_at
             struck |= {node: step for node in armed if (step := crashed_at(node))}

@@ -102,3 +102,10 @@ def test_drawn_episodes_run_again_when_they_are_written_down() -> None:
 
     assert again.results.valid is True
     assert again.results.facts["episodes"]["episodes"] == 1
+
+
+def test_a_wait_for_a_crash_that_nobody_has_armed_ends_at_once():
+    """Shrinking may leave out the step that arms it."""
+    finished, _ = run("await-crash", "kill leader")
+
+    assert (finished.results.valid, finished.results.facts["kills"]) == (True, 1)
