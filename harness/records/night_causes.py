@@ -404,8 +404,7 @@ def _counted(cause: KnownCause, observation: Observation, hits: int) -> KnownCau
         has_own_rate = own.budget_s < search.budget_s and hits >= _HITS_OF_A_SHORTER_SEARCH
         if has_own_rate or (hits and own.source != search.source):
             search = Sample()
-        # A search whose settings are not known matches any, see `harness.records.old_nights`.
-        is_same_search = search.source in ("", own.source, own.former_source)
+        is_same_search = search.source in (own.source, *own.former_sources)
         is_comparable = is_same_search and own.budget_s >= search.budget_s
         if hits or (search.hits and is_comparable):
             # An accepted cause with the same signature can hide this one in a run that passes.

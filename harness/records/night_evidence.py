@@ -147,8 +147,8 @@ class Sample(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     source: str = ""
-    former_source: str = ""
-    """What releases up to bb0d2ea6 called the same setting of a search."""
+    former_sources: tuple[str, ...] = ("",)
+    """What earlier releases called the same search; ``""`` if they did not store its settings."""
     runs: int = 0
     hits: int = 0
     clean: int = 0

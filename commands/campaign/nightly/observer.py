@@ -149,7 +149,7 @@ class Observer:
         budget_s = step.budget_s if step.kind == "search" else 0.0
         self._search = Sample(
             source=_settings(step, scenario),
-            former_source=_settings(step, scenario, left_out="must_strike"),
+            former_sources=_former_settings(step, scenario),
             budget_s=budget_s,
         )
         if subject_of(scenario.system).quick_seeds:  # such runs are not stored if they pass
@@ -260,3 +260,11 @@ def _settings(step: Step, scenario: Scenario, left_out: str = "") -> str:
     if scenario.faults:  # such an entry is a reproducer, which another release may run differently
         keys["release"] = release()
     return digest([keys, step.kind, step.all_workloads])
+
+
+def _former_settings(step: Step, scenario: Scenario) -> tuple[str, ...]:
+    """Return the hashes of earlier releases whose rates still hold.
+
+    Those of `harness.records.old_nights` had none, and those up to bb0d2ea6 lacked a key.
+    """
+    return () if scenario.faults else ("", _settings(step, scenario, left_out="must_strike"))

@@ -312,3 +312,5 @@ def test_an_entry_with_exact_faults_has_a_rate_for_each_release(monkeypatch, fau
         sources.add(observer._settings(step, Scenario(workload="set", faults=faults)))
 
     assert len(sources) == rates
+    former = observer._former_settings(step, Scenario(workload="set", faults=faults))
+    assert ("" in former) is not bool(faults)
