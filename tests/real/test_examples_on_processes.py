@@ -7,7 +7,7 @@ import pytest
 from appendix_a import events
 from real_examples import run_example, run_replay_variant
 
-from cluster.trace import Halted, HitPoint
+from cluster.trace import HitPoint
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -21,18 +21,6 @@ def test_an_equal_epoch_replay_on_processes_changes_nothing(tmp_path):
     (dump,) = [op for op in finished.history if op.f == "dump" and op.value.get("disks")]
     assert list(dump.value["disks"]) == [hit.node]
     assert dump.value["disks"][hit.node]["groups"]["0"]["store"]["applied"] < hit.index
-
-
-@pytest.mark.long("variants")
-def test_a_collision_on_processes_halts_every_replica_again(tmp_path):
-    """Three processes halt at one entry, three times each; the identity decides before
-    any epoch.
-    """
-    halts = events(run_example("a3-collision-less", tmp_path), Halted)
-    assert len(halts) >= 9
-    assert {event.error_class for event in halts} == {"WriterUint16Collision"}
-    assert len({event.index for event in halts}) == 1
-    assert {event.node for event in halts} == {"n1", "n2", "n3"}
 
 
 @pytest.mark.long("variants")

@@ -52,7 +52,8 @@ def test_a_rollback_halts_the_replicas_again(tmp_path, world, mode):
 
 
 @pytest.mark.parametrize(
-    ("world", "epoch"), [("local", "equal"), ("local", "greater"), ("docker", "less")]
+    ("world", "epoch"),
+    [("local", "less"), ("local", "equal"), ("local", "greater"), ("docker", "less")],
 )
 def test_a_collision_halts_the_replicas_again(tmp_path, world, epoch):
     """The identity decides before any epoch."""
