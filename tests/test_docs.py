@@ -29,9 +29,10 @@ from harness.fault_names import (
     fault_name,
 )
 from harness.scenario import REFERENCE, After, At, InOrder, OnEvent, Scenario
-from nemesis.catalogue import CATALOGUE
-from nemesis.episodes.steps import VERBS
+from nemesis.catalogue import ARGUMENTS, CATALOGUE
+from nemesis.episodes.steps import _WORDS, ROLES, VERBS
 from nemesis.old_options import OLD_OPTIONS
+from nemesis.targets import DOWN, TARGETS
 from workloads.catalogue import WORKLOADS
 
 ROOT = Path(__file__).parents[1]
@@ -307,15 +308,31 @@ def test_every_command_and_benchmark_is_listed() -> None:
     assert [name for name in scripts if f"`{name}`" not in benchmarks] == []
 
 
-def test_every_nemesis_and_step_is_listed() -> None:
+def pages_of_faults() -> str:
+    """The text that describes faults, those of the reference cluster included."""
+    return prose(ROOT / "docs/faults.md") + prose(ROOT / "docs/reference-cluster.md")
+
+
+def test_every_nemesis_exact_fault_and_step_is_listed() -> None:
     """Each stands in the first column of a table of faults."""
-    pages = prose(ROOT / "docs/faults.md") + prose(ROOT / "docs/reference-cluster.md")
-    cells = re.findall(r"(?m)^\| (`.*?) \|", pages)
+    cells = re.findall(r"(?m)^\| (`.*?) \|", pages_of_faults())
     listed = {*re.findall(r"`([a-z-]+)", " ".join(cells))}
 
-    stored = {*VERBS, *(row.name for row in CATALOGUE if row.name)}
+    stored = {*VERBS, *ARGUMENTS, *(row.name for row in CATALOGUE if row.name)}
 
     assert {*map(fault_name, stored)} - listed == set()
+
+
+def test_every_argument_of_a_fault_is_documented() -> None:
+    """So are the targets, and the words that a step takes, such as the shapes of partitions."""
+    code = " ".join(re.findall(r"`[^`\n]+`", pages_of_faults()))
+    arguments = [
+        shape.__struct_fields__ for forms in ARGUMENTS.values() for shape in forms if shape
+    ]
+
+    names = {*ROLES, *TARGETS, DOWN}.union(*arguments, *_WORDS.values())
+
+    assert sorted(names - {*re.findall(r"[\w-]+", code)}) == []
 
 
 @pytest.mark.parametrize("command", COMMANDS)
