@@ -29,6 +29,7 @@ def work():
             time.sleep(POLL_S)
             continue
         cursor.execute(BILL, ([invoice_key(order) for order in orders], orders))
+        print(f"billed {len(orders)} orders", flush=True)
         time.sleep(MAILING_S)  # stands for sending the invoices
         done = queue.pipeline(transaction=False)
         for order in orders:
