@@ -28,6 +28,9 @@ auto-aof-rewrite-min-size {rewrite_at}
 save ""
 repl-diskless-sync-delay 0
 repl-ping-replica-period 1
+# A replica waits this long if the primary loses power during their handshake. The default of 60 s
+# is longer than a recovery may take.
+repl-timeout 15
 min-replicas-to-write {min_replicas_to_write}
 min-replicas-max-lag 1
 """

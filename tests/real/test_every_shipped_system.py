@@ -96,3 +96,28 @@ def test_a_cluster_of_one_node_comes_back_without_a_peer(tmp_path, system, workl
 
     assert result.valid is True, result.findings
     assert result.data["facts"]["power_losses"] == 1
+
+
+@pytest.mark.long("systems")
+def test_a_replica_of_redis_rejoins_after_a_power_loss_during_its_handshake(tmp_path, require):
+    """Nothing closes its connection, so its own timeout must end before that of the recovery."""
+    require("namespaces", "makes the network of the nodes")
+    require("redis", "is tested")
+    # Without n2 there is no failover, which would end the handshake too.
+    steps = ["await-writes 20", "kill n2", "kill n3", "pause n1", "restore n3"]
+    steps += ["await-log n3 'Non blocking connect for SYNC'", "sleep 300", "power n1"]
+    steps += ["restore n1", "sleep 3000"]
+    episode = {"f": "episode", "when": {"kind": "at", "time_s": 0.0}, "value": {"steps": steps}}
+
+    result = reprise.run(
+        "set",
+        system="redis-sentinel",
+        world="sim",
+        store=tmp_path,
+        faults=[episode],
+        time_limit_s=1.0,
+    )
+
+    assert result.valid is True, result.findings
+    log = (result.folder / "nodes/n3/node.log").read_text()
+    assert "Timeout connecting to the MASTER" in log

@@ -19,6 +19,8 @@ protected-mode no
 appendonly yes
 appendfsync $SYNC
 repl-diskless-sync-delay 0
+# By default a replica waits 60 s for a dead primary, which is longer than a recovery may take.
+repl-timeout 15
 ${PRIMARY:+replicaof $(getent hosts "$PRIMARY" | cut -d ' ' -f 1) 6379}
 END
 exec redis-server redis.conf
