@@ -48,7 +48,10 @@ class PostgreSQLReplica(PostgreSQL):
         words = (
             f"pg_basebackup -h {primary.address} -p {primary.port} -U postgres -R -X stream -c fast"
         )
-        node.run([*words.split(), "-D", f"{node.data}/pg"])
+        # The replica inherits this setting. Without it, a power loss of the primary during their
+        # handshake goes unnoticed until TCP's first keep-alive, after two hours.
+        connection = "keepalives_idle=5 keepalives_interval=5"
+        node.run([*words.split(), "-d", connection, "-D", f"{node.data}/pg"])
 
     def command(self, node: Node) -> Sequence[str]:
         names = self.options["synchronous_standby_names"]

@@ -121,3 +121,27 @@ def test_a_replica_of_redis_rejoins_after_a_power_loss_during_its_handshake(tmp_
     assert result.valid is True, result.findings
     log = (result.folder / "nodes/n3/node.log").read_text()
     assert "Timeout connecting to the MASTER" in log
+
+
+@pytest.mark.long("systems")
+def test_a_replica_of_postgresql_rejoins_after_a_power_loss_during_its_handshake(tmp_path, require):
+    """The primary takes no write without it."""
+    require("namespaces", "makes the network of the nodes")
+    require("postgresql", "is tested")
+    steps = ["await-writes 20", "kill n2", "pause n1", "restore n2", "await-ready n2"]
+    steps += ["sleep 2000", "power n1"]
+    episode = {"f": "episode", "when": {"kind": "at", "time_s": 0.0}, "value": {"steps": steps}}
+
+    result = reprise.run(
+        "set",
+        system="postgresql-replica",
+        world="sim",
+        store=tmp_path,
+        faults=[episode],
+        time_limit_s=1.0,
+        options={"synchronous_standby_names": "*"},
+    )
+
+    assert result.valid is True, result.findings
+    log = (result.folder / "nodes/n2/node.log").read_text()
+    assert "could not connect to the primary server" in log
