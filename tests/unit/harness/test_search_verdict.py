@@ -1,8 +1,13 @@
 """The rules that make the verdict of a search from its runs, one by one."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 
+from cluster.trace import Stopped
+from cluster.worlds.errors import SETUP_TIMED_OUT
+from commands.campaign.search import reruns
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.fact_sums import summed_facts
 from commands.campaign.search.reruns import can_confirm, second_try
@@ -20,7 +25,12 @@ from commands.campaign.search.run_record import (
     without_results,
 )
 from commands.campaign.search.verdict import Demands, judge_search
+from harness.checkers.acceptance import MASKED
+from harness.checkers.run.cut_off import WAITED
+from harness.checkers.run.episode_facts import ENTRIES_DONE
 from harness.checkers.run.shared_data import DISTURBED
+from harness.records.cluster_states import StateCounts
+from harness.records.explanation import CrashStack
 from harness.run_result import RunResult
 from harness.scenario import Drawn, Scenario
 
@@ -142,3 +152,56 @@ def test_runs_that_an_accepted_cause_has_stopped_weigh_only_if_they_count(state,
     stopped = seed("unknown", {"kills": 1}, state=state, is_masked=True)
 
     assert judge_search([seed(), stopped], Demands(), 1.0).valid == valid
+
+
+def test_one_valid_run_with_faults_makes_up_for_those_that_an_accepted_cause_has_stopped():
+    """Runs without faults change nothing, on either side."""
+    stopped = [seed("unknown", facts, is_masked=True) for facts in ({}, {"kills": 1})]
+    runs = [*stopped, seed()]
+
+    assert judge_search(runs, Demands(), 1.0).valid == "unknown"
+    assert judge_search([*runs, seed(facts={"kills": 1})], Demands(), 1.0).valid is True
+
+
+@pytest.mark.parametrize(("reasons", "waited_s"), [(["budget"], 60.0), (["budget", MASKED], 0.0)])
+def test_a_wait_counts_unless_an_accepted_cause_explains_it(reasons, waited_s):
+    """A long wait marks a run as stuck."""
+    checkers = dict.fromkeys(reasons, OUTCOMES["too little"])
+    fields = {**OUTCOMES["too little"], "checkers": checkers, "facts": {WAITED: 60.0}}
+
+    assert result_of(Attempt(0, SCENARIO), RunResult.of(fields)).record.waited_s == waited_s
+
+
+@pytest.mark.parametrize(
+    ("demands", "left"),
+    [
+        (Demands(everyday={"short": 1.0, "long": 3.0}), {"untried": ["long"]}),
+        (Demands(states=StateCounts(recordings=1, kinds=4, kinds_tried=1)), {"crash_states": True}),
+    ],
+)
+def test_a_thin_pass_says_what_is_left_and_how_long_all_would_take(demands, left):
+    """A quarter of the work has taken a minute. The advice has one minute to spare."""
+    verdict = judge_search([seed(facts={ENTRIES_DONE: {"short": 1}})], demands, 60.0)
+
+    assert verdict.thin == {"missing": [], "budget": "5m", **left}
+
+
+@pytest.mark.parametrize(("state", "is_tried_again"), [(NOT_STARTED, True), (ERROR, False)])
+def test_a_late_setup_gets_a_second_try_but_an_error_does_not(state, is_tried_again):
+    """The error may quote the same words."""
+    first = without_results(Attempt(0, SCENARIO), state, SETUP_TIMED_OUT)
+
+    assert (second_try(first, 100.0) is not None) is is_tried_again
+
+
+def test_the_confirmation_of_a_failure_returns_the_stacks_at_its_crashes(monkeypatch):
+    """Each gets the time that its crash has in the trace."""
+    crash = Stopped(at_ns=20, node="n1", incarnation=1, cause="kill", exit_code=-9, message="at a")
+    stack = CrashStack(node="n1", time_ns=19)
+    again = SimpleNamespace(results=RunResult(fingerprint="ab"), trace=[crash], stacks=[stack])
+    subject = SimpleNamespace(searching=SimpleNamespace(simulate_failure=lambda *_: again))
+    monkeypatch.setattr(reruns, "subject_of", lambda _: subject)
+
+    stacks = reruns.confirm(result("invalid", Attempt(0, SCENARIO)), float("inf"))
+
+    assert stacks == (replace(stack, time_ns=20),)
