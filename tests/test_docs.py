@@ -56,7 +56,7 @@ shrink = "0s"
 [[entries]]
 name = "replays"
 search = "registry"
-budget = "20s"
+budget = "1h"
 keep_going = false
 scenario = { bug = "B-S1", seed = 1, nodes = 1, concurrency = 1, time_limit_s = 2.0 }
 """

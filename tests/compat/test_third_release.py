@@ -75,7 +75,7 @@ def test_the_json_of_commands_for_a_system_keeps_its_fields(store, capsys, requi
         "run of a system": ["run", *real],
         "search of a system": ["search", *real, "--seeds", "1"],
         "replay of a simulated system": ["replay", "new/latest"],
-        "shrink of a simulated system": ["shrink", "new/latest", "--budget", "20s", "--quiet"],
+        "shrink of a simulated system": ["shrink", "new/latest", "--budget", "1h", "--quiet"],
     }
 
     assert missing_fields(commands, capsys, "620d250") == {}

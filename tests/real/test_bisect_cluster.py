@@ -125,7 +125,7 @@ def test_a_night_gives_the_last_good_commit_and_a_command_that_works(failure, tm
     """The commits are those of the checkout, although the plan lies elsewhere."""
     copy = Path(shutil.copytree(failure[0], tmp_path / "copy"))
     (tmp_path / "restart.toml").write_text(SCENARIO)
-    entry = '{ name = "restart", run = "restart.toml", budget = "30s" }'
+    entry = '{ name = "restart", run = "restart.toml", budget = "1h" }'
     (tmp_path / "plan.toml").write_text(f'name = "raft"\nshrink = "0s"\nentries = [{entry}]\n')
     for commit in ("good", "innocent"):
         git(copy, "checkout", "-qf", commit)

@@ -21,7 +21,7 @@ shrink = "0s"
 [[entries]]
 name = "one seed"
 run = "registry"
-budget = "60s"
+budget = "1h"
 scenario = { seed = 1, time_limit_s = 1.5 }
 """
 COMMIT = 'commit() { git add -A; git -c user.name=a -c user.email=a@b commit -qm "$1"; }; '

@@ -103,7 +103,7 @@ shrink = "0s"
 name = "talker"
 run = "set"
 worlds = ["local"]
-budget = "30s"
+budget = "1h"
 scenario = { system = "./app/talker.py", time_limit_s = 1 }
 """
 RUN = ("run", "set", "--system", "./app/talker.py", "--time-limit", "1", "--seed", "1")

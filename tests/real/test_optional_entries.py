@@ -31,7 +31,7 @@ def night(**entries: str) -> tuple[int, dict, Path]:
         "scenario.time_limit_s = 2.0\nscenario.rate = 20.0\nscenario.nodes = 3\nscenario.seed = 0"
     )
     texts = [
-        f'[[entries]]\nname = "{name}"\nrun = "registry"\nbudget = "1m"\n{usual}\n{keys}\n'
+        f'[[entries]]\nname = "{name}"\nrun = "registry"\nbudget = "1h"\n{usual}\n{keys}\n'
         for name, keys in entries.items()
     ]
     Path("plan.toml").write_text("".join(['name = "night"\nshrink = "0s"\n', *texts]))

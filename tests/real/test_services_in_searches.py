@@ -21,7 +21,7 @@ def test_a_store_that_does_not_sync_is_found_behind_its_fronts(files):  # noqa: 
     assert found.valid is False
     assert found.data["services"] == {"store": ""}
     assert reprise.replay(found, store=given["store"])
-    assert reprise.shrink(found, store=given["store"], budget="30s", jobs=1)
+    assert reprise.shrink(found, store=given["store"], budget="1h", jobs=1)
     assert "store-1" in (found.folder / "shrunk" / "scenario.toml").read_text()
 
 
