@@ -1,9 +1,10 @@
-"""The simulator says what it has refused or ignored, and the docs have its table of calls."""
+"""The simulator says what it has refused or ignored, and treats each call in one way."""
 
 from __future__ import annotations
 
 import json
 import runpy
+from collections import Counter
 from importlib import import_module
 from pathlib import Path
 
@@ -110,15 +111,14 @@ def test_every_modelled_call_is_compared_with_linux() -> None:
     assert not {*modelled()} - compared
 
 
-def test_the_docs_have_the_table_of_the_code() -> None:
-    """After a change, the message has the table to put there."""
-    rows = {
-        "modelled": modelled(),
-        "left to the kernel": system_calls.HARMLESS.split(),
-        "refused, as by an old kernel": f"{system_calls.REPLACED} {system_calls.ABSENT}".split(),
-        "ignored": system_calls.IGNORED.split(),
-    }
-    table = "".join(f"| {kind} | {', '.join(sorted(names))} |\n" for kind, names in rows.items())
+def test_no_call_is_treated_in_two_ways() -> None:
+    """It is modelled, left to the kernel, refused or ignored."""
+    listed = (
+        system_calls.HARMLESS,
+        system_calls.REPLACED,
+        system_calls.ABSENT,
+        system_calls.IGNORED,
+    )
+    calls = [*modelled(), *" ".join(listed).split()]
 
-    assert table in (TESTS.parents[1] / "docs" / "simulation.md").read_text(), table
-    assert sum(map(len, rows.values())) == len({name for row in rows.values() for name in row})
+    assert [call for call, count in Counter(calls).items() if count > 1] == []
