@@ -113,7 +113,8 @@ PIPED_BYTES_MAX: Final = 1 << 32
     "budget_s",
     type=DURATION,
     metavar="TIME",
-    help="Time limit of a search; then the verdict is unknown (default: 60s).",
+    help="Roughly how long to search before the verdict is unknown. It is counted in steps, "
+    "so a busy machine takes longer (default: 60s).",
 )
 @click.option(
     "-s",

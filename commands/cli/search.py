@@ -74,7 +74,7 @@ class _World(click.Choice[str]):
     help="Where a system runs: in simulation, as processes (the default), or in containers.",
 )
 @click.option("--budget", "budget_s", type=DURATION, help="How long to search, such as 10m.")
-@click.option("--keep-going", is_flag=True, help="Continue after a seed that is not valid.")
+@click.option("--keep-going", is_flag=True, help="Continue after an invalid seed.")
 @jobs_option
 @click.option("--steer", "steered", is_flag=True, hidden=True)
 @click.option(
