@@ -218,6 +218,14 @@ def _past(node: str, compared: _Comparison, earlier: Sequence[_Comparison], run:
     return f"{words}; in this episode it has installed a snapshot" if is_installer else words
 
 
+def _excerpt(value: str, start: int) -> str:
+    """Return the part of `value` that is shown, with dots on each side at which it is cut."""
+    end = start + _SHOWN
+    before = "..." if start else ""
+    after = "..." if end < len(value) else ""
+    return f"{before}{value[start:end]}{after}"
+
+
 def _first_keys(held: Mapping[str, Mapping[str, str]], odd: str, usual: str) -> str:
     """Return what two nodes have under the first key in which they differ, and the next keys."""
     keys = dict.fromkeys([*held[odd], *held[usual]])
@@ -225,7 +233,7 @@ def _first_keys(held: Mapping[str, Mapping[str, str]], odd: str, usual: str) -> 
     values = held[odd].get(key, "missing"), held[usual].get(key, "missing")
     equal = [*takewhile(bool, map(str.__eq__, *values))]
     start = max(0, len(equal) - _SHOWN // 2)
-    one, other = (("..." if start else "") + value[start : start + _SHOWN] for value in values)
+    one, other = (_excerpt(value, start) for value in values)
     named = ", ".join(map(reprlib.repr, more[:_KEYS_NAMED]))
     words = f"{reprlib.repr(key)} is {one} on {odd} and {other} on {usual}"
     return f"{words}; the next are {named}" if more else words

@@ -159,6 +159,14 @@ def test_a_client_that_ignores_the_amount_accuses_no_database() -> None:
             + "x" * 50
             + "b' on n3",
         ),
+        (
+            [start + "x" * 500 for start in "aab"],
+            {},
+            False,
+            "n3 differs from n1, n2 in the end, in 1 of 1 keys: 'state' is 'b"
+            + "x" * 98
+            + "... on n3",
+        ),
         (["a", "b"], {}, False, "the nodes differ"),
         (["a", "a"], {"n3": "late"}, "unknown", "n3 does not tell what it holds: late"),
     ],
