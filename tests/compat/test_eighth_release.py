@@ -68,17 +68,18 @@ def test_the_json_of_commands_keeps_its_fields(store, capsys):
 
 @pytest.mark.real
 def test_the_json_of_the_main_job_keeps_its_fields(store, capsys):
-    """So do both of its parts, and their comparison."""
+    """So do both of its parts, and their comparison. Those of the next release stay too."""
     job = printed_json(SHORT_JOB, capsys)
     simulated, real = job["runs"]
     objects = {
         "main job": job,
         "simulated part": simulated,
         "real part": real,
-        "row of the comparison": job["comparison"][0],
     }
+    row = {"row of the comparison": job["comparison"][0]}
 
-    assert fields_missing_in(objects, RELEASE) == {}
+    assert fields_missing_in(objects | row, RELEASE) == {}
+    assert fields_missing_in(objects, "da649476") == {}
 
 
 @pytest.mark.real
