@@ -19,6 +19,7 @@ import shutil
 import unicodedata
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from glob import iglob
 from pathlib import Path
 from typing import Any, BinaryIO, Literal
 
@@ -254,8 +255,10 @@ class Store:
 
     def runs(self) -> list[RunFolder]:
         """Return all runs, newest first."""
-        scenarios = self.root.glob("*/*/scenario.toml")
-        folders = [scenario.parent for scenario in scenarios if not _is_link(scenario.parent)]
+        # Unlike `Path.glob`, this skips a folder that another process has just removed.
+        scenarios = iglob("*/*/scenario.toml", root_dir=self.root, include_hidden=True)  # noqa: PTH207
+        found = [(self.root / scenario).parent for scenario in scenarios]
+        folders = [folder for folder in found if not _is_link(folder)]
         folders.sort(key=lambda folder: (folder.name, folder.parent.name), reverse=True)
         return [RunFolder(folder) for folder in folders]
 
@@ -273,12 +276,17 @@ class Store:
             raise UserMistake(f"cannot store a run in {self.root}: {error}") from None
 
     def _fresh_folder(self, parent: Path, start_time: str) -> Path:
-        parent.mkdir(parents=True, exist_ok=True)
+        # Another process may remove `parent` at any moment, with the last run in it.
+        try:
+            parent.mkdir(parents=True, exist_ok=True)
+        except FileExistsError:
+            if parent.is_symlink() or parent.is_file() or not self.root.is_dir():
+                raise
         for number in range(1, SAME_START_MAX + 1):
             path = parent / (start_time if number == 1 else f"{start_time}-{number}")
             try:
-                path.mkdir(parents=True)  # another harness may have removed `parent`
-            except FileExistsError:
+                path.mkdir(parents=True)
+            except (FileExistsError, FileNotFoundError):
                 continue
             return path
         raise UserMistake(f"{parent} already holds {SAME_START_MAX} runs started at {start_time}")
@@ -321,8 +329,13 @@ def _can_name_a_folder(name: str) -> bool:
 
 def _remove_tree(folder: Path) -> None:
     """Remove what can be removed of `folder`, also below folders that a program made read-only."""
-    shutil.rmtree(folder, ignore_errors=True)
-    if folder.is_dir() and not folder.is_symlink():
+    # Once the folder is gone, its name is free for the next run of another process. So only a
+    # removal that has failed may look at that name again.
+    try:
+        shutil.rmtree(folder)
+    except OSError:
+        if folder.is_symlink() or not folder.is_dir():
+            return
         for path in [folder, *folder.rglob("*")]:
             if path.is_dir() and not path.is_symlink():
                 with suppress(OSError):

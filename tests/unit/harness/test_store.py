@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -175,3 +176,40 @@ class TestFiles:
 
         with pytest.raises(NotARunFolder, match=r"results\.json is damaged"):
             folder.read_results()
+
+
+class TestRemovalBesideOtherProcesses:
+    """The workers of a search store runs under one start time, while the search removes others."""
+
+    def test_a_run_that_takes_the_name_of_a_removed_one_stays(self, tmp_path, monkeypatch) -> None:
+        """The name is free as soon as the folder is gone."""
+        store, remove_tree, taken = Store(tmp_path), shutil.rmtree, []
+        old = finished(store)
+
+        def remove_and_let_a_worker_in(folder, **options):
+            remove_tree(folder, **options)
+            if not taken:
+                taken.append(RunFolder(store.new_folder("register", START)))
+
+        monkeypatch.setattr(shutil, "rmtree", remove_and_let_a_worker_in)
+        store.remove(old)
+
+        assert taken[0].path == old.path
+        taken[0].write_scenario('workload = "set"\n')
+        assert [run.read_scenario() for run in store.runs()] == ['workload = "set"\n']
+
+    def test_a_run_gets_a_folder_although_that_of_its_test_keeps_vanishing(
+        self, tmp_path, monkeypatch
+    ) -> None:
+        """It goes with the last run in it."""
+        make_folder, removals = Path.mkdir, [tmp_path / "register"] * 2
+
+        def make_and_lose(folder, *arguments, **options):
+            make_folder(folder, *arguments, **options)
+            if folder in removals:
+                removals.pop().rmdir()
+
+        monkeypatch.setattr(Path, "mkdir", make_and_lose)
+
+        assert Store(tmp_path).new_folder("register", START).is_dir()
+        assert not removals
