@@ -3,10 +3,11 @@
     python benchmarks/main_job.py [CASE...] [--world docker] [--times 5] [--busy 2]
     python benchmarks/main_job.py correct --times 5 --against OTHER_CHECKOUT
 
-A case is the correct cluster, the original rules of elastickv, or a mistake of one line, which is
-planted in a copy of the checkout. The mistakes were known when the aimed faults were built.
+A case is the correct cluster, the original rules of elastickv, or a small mistake, which is planted
+in a copy of the checkout. Those of ``main_job_mistakes.toml`` must fail the job in either part, and
+the jobs with a cross at their line are counted. Each job of a case has other seeds.
 ``--busy`` starts processes that only compute. With ``--against``, the job of another checkout runs
-in turn with this one's, and the ratio of the median times is printed.
+in turn with this one's, both with their usual seeds, and the ratio of the median times is printed.
 
 The exit code is 1 if a part has another verdict than its case expects.
 """
@@ -19,6 +20,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import tomllib
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -26,6 +28,7 @@ from statistics import median
 from typing import Any, NamedTuple
 
 ROOT = Path(__file__).resolve().parents[1]
+SEEDS_APART = 1001
 
 
 class Mistake(NamedTuple):
@@ -34,14 +37,27 @@ class Mistake(NamedTuple):
     module: str
     right: str
     wrong: str
+    right_import: str = ""
+    wrong_import: str = ""
 
 
 class Case(NamedTuple):
-    """`verdicts` are those of the simulated seeds and of the real nodes."""
+    """`verdicts` are those of the simulated seeds and of the real nodes; None: one must fail.
 
-    verdicts: list[bool]
+    `line` begins the guarantee that should get the cross.
+    """
+
+    verdicts: list[bool] | None
     options: tuple[str, ...] = ()
     mistake: Mistake | None = None
+    line: str = ""
+
+
+def listed_case(row: dict[str, str]) -> Case:
+    """Return the case of a table in ``main_job_mistakes.toml``."""
+    imports = (row.get("import_old", ""), row.get("import_new", ""))
+    mistake = Mistake(row["file"], row["old"], row["new"], *imports)
+    return Case(None, mistake=mistake, line=row["line"])
 
 
 WRONG_FIELD = Mistake(
@@ -68,6 +84,8 @@ CASES = {
     "rollback": Case([False, True], mistake=OFF_BY_ONE),
     "rollback-new-row": Case([False, False], ("-o", "rollback=new-row"), OFF_BY_ONE),
 }
+LISTED = tomllib.loads(Path(__file__).with_name("main_job_mistakes.toml").read_text())
+CASES |= {name: listed_case(row) for name, row in LISTED.items()}
 
 
 @contextmanager
@@ -82,7 +100,8 @@ def checkout_with(mistake: Mistake | None) -> Iterator[Path]:
         file = checkout / "cluster/reference" / mistake.module
         if mistake.right not in file.read_text():
             sys.exit(f"{mistake.module} no longer has the line: {mistake.right}")
-        file.write_text(file.read_text().replace(mistake.right, mistake.wrong))
+        text = file.read_text().replace(mistake.right, mistake.wrong)
+        file.write_text(text.replace(mistake.right_import, mistake.wrong_import))
         yield checkout
 
 
@@ -109,19 +128,24 @@ def measure(name: str, world: str, times: int, other: Path | None) -> bool:
     """Print each run of a case; return whether all were right."""
     case = CASES[name]
     options = [*case.options, *(["--world", world] if world != "local" else [])]
-    right, own_s, other_s = 0, [], []
+    right, crossed, own_s, other_s = 0, 0, [], []
     with checkout_with(case.mistake) as checkout:
-        for _ in range(times):
-            job, text, seconds = run_job(checkout, options)
+        for number in range(times):
+            seeds = [] if other else ["--first-seed", str(number * SEEDS_APART)]
+            job, text, seconds = run_job(checkout, [*options, *seeds])
             own_s.append(seconds)
-            is_right = [part["valid"] for part in job["runs"]] == case.verdicts
+            verdicts = [part["valid"] for part in job["runs"]]
+            is_right = verdicts == case.verdicts if case.verdicts else job["valid"] is False
             right += is_right
+            crossed += f"✗ {case.line}" in text
             parts = ", ".join(f"{row['world']} {row['verdict']}" for row in job["comparison"])
             shown = [line for line in text.splitlines() if "✗" in line or not is_right]
             print(f"{name}: {parts}; {seconds:.1f} s", *shown, sep="\n", flush=True)
             if other:
                 other_s.append(run_job(other, options)[2])
     print(f"{name}: {right} of {times} right, median {median(own_s):.1f} s")
+    if case.line:
+        print(f"{name}: {crossed} of {times} with the cross at its line")
     if other:
         print(
             f"{other}: median {median(other_s):.1f} s; ratio {median(own_s) / median(other_s):.2f}"

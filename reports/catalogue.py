@@ -31,6 +31,15 @@ def window_of(parts: Sequence[RunResult]) -> Window | None:
     return window_picture(part.facts for part in parts)
 
 
+def keys_and_gaps(runs: Sequence[RunResult]) -> tuple[str, str]:
+    """Return what runs of ``registry`` have tried under data keys, and what they have left out."""
+    if any(run.system or run.workload != "registry" for run in runs):
+        return "", ""
+    from reports.reference.job_gaps import gaps_phrase, keys_phrase
+
+    return keys_phrase(runs), gaps_phrase(runs)
+
+
 def halts_on_purpose(results: RunResult, trace: Sequence[Event]) -> list[PlannedHalt]:
     """Return the halts that the run planned and saw."""
     if not results.plan.get("poison"):

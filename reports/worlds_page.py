@@ -14,7 +14,7 @@ from harness.records.job import JOB_PAGE, JobPart, job_of, main_part
 from harness.records.night_evidence import Commit
 from harness.run_result import Guarantee, Summary
 from harness.store import write_atomically
-from reports.catalogue import window_of
+from reports.catalogue import keys_and_gaps, window_of
 from reports.fault_counts import faults_phrase
 from reports.guarantees import guarantees
 from reports.job_lines import job_standing, rollbacks_phrase
@@ -62,6 +62,7 @@ def _render(summaries: Sequence[Summary], places: Sequence[str], folder: Path) -
     accepted = [group for summary in summaries for group in summary.accepted]
     passed = f"No {'new ' if accepted else ''}violation with {', then '.join(places)}."
     all_parts = [*summaries, *(Summary(valid=UNKNOWN) for _ in places[len(summaries) :])]
+    keys, gaps = keys_and_gaps(summaries)
     return render_template(
         "worlds.html",
         verdict=verdict,
@@ -71,6 +72,8 @@ def _render(summaries: Sequence[Summary], places: Sequence[str], folder: Path) -
         standing=Standing() if job.valid is True else job_standing(all_parts, places, link_to_run),
         faults=faults_phrase(summaries),
         rollbacks=rollbacks_phrase(summaries),
+        keys=keys,
+        gaps=gaps,
         window=window_of(summaries),
         window_scope=" and ".join(places) if job.valid is True else "all runs of this job",
         slowed=[*filter(None, map(slowdown_phrase, summaries))],

@@ -23,6 +23,14 @@ from workloads import set as growing_set
 _Make = Callable[[Mapping[str, Any]], Workload]
 
 
+def _without_turns(options: Mapping[str, Any], _seed: int) -> dict[str, Any]:
+    return dict(options)
+
+
+def _never(_options: Mapping[str, Any]) -> bool:
+    return False
+
+
 class WorkloadEntry(msgspec.Struct, frozen=True):
     """What a campaign needs of a workload. `make` creates it, `swarm` draws open options, `nemeses`
     are its default faults.
@@ -43,8 +51,12 @@ class WorkloadEntry(msgspec.Struct, frozen=True):
     """Opcode of its log entries, by default that of the key-value store; crash points around
     applying an entry wait for one of these.
     """
+    turn: Callable[[Mapping[str, Any], int], dict[str, Any]] = _without_turns
+    """Returns the options with those that a seed chooses by its number, and not by a draw."""
+    asks_for_keys: Callable[[Mapping[str, Any]], bool] = _never
+    """Whether these options give its nodes data keys."""
     encryption: bool = False
-    """Whether its nodes have data keys."""
+    """Whether its nodes always have data keys."""
     one_group: str = ""
     """Why it needs nodes with one Raft group; `""` if it runs on several."""
     systems_only: bool = False
@@ -52,6 +64,10 @@ class WorkloadEntry(msgspec.Struct, frozen=True):
     """Creates it without the client and the checkers of the reference cluster."""
     aside: tuple[str, ...] = ()
     """The names of those among these checkers that need the trace of the reference cluster."""
+
+    def has_keys(self, options: Mapping[str, Any]) -> bool:
+        """Return whether its nodes have data keys with these options, or may with some seeds."""
+        return self.encryption or self.asks_for_keys(options)
 
     def make_for_system(self, options: Mapping[str, Any]) -> Workload:
         """Return the workload that `workloads.on_systems` completes."""
@@ -113,7 +129,13 @@ class _ReferenceOnly:
     def entry(self) -> WorkloadEntry:
         """Its entry, for which the module is imported."""
         module = import_module(f"workloads.reference.{self._module}")
-        return entry_of(module, opcode=getattr(module, "OPCODE", 0), **self._fields)
+        return entry_of(
+            module,
+            opcode=getattr(module, "OPCODE", 0),
+            turn=getattr(module, "turn", _without_turns),
+            asks_for_keys=getattr(module, "has_data_keys", _never),
+            **self._fields,
+        )
 
     @property
     def words(self) -> str:

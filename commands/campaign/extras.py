@@ -2,9 +2,13 @@
 
 import sys
 
+from harness import fetching
 from harness.errors import UserMistake
 from harness.fetching import require
+from harness.scenario import Scenario
 from workloads.catalogue import WORKLOADS
+
+_CIPHER = "cryptography"
 
 CLIENTS = {
     "mariadb": "pymysql",
@@ -27,10 +31,18 @@ def require_client(kind: type, name: str) -> None:
         require(CLIENTS[module], extra="systems", purpose=f"the system {name}")
 
 
-def require_encryption(workload: str) -> None:
-    """`require` the cipher if `workload` has data keys. Without it the nodes would seem broken."""
-    if workload in WORKLOADS and WORKLOADS[workload].encryption:
-        require("cryptography", extra="encryption", purpose=f"the workload {workload}")
+def has_cipher() -> bool:
+    """Return whether the library of the extra ``encryption`` is installed."""
+    return fetching.is_installed(_CIPHER)
+
+
+def require_encryption(scenario: Scenario) -> None:
+    """`require` the cipher if `scenario` has data keys. Without it the nodes would seem broken."""
+    workload = scenario.workload
+    if workload in WORKLOADS and WORKLOADS[workload].has_keys(scenario.options):
+        is_chosen = not WORKLOADS[workload].encryption
+        purpose = "a cluster with data keys" if is_chosen else f"the workload {workload}"
+        require(_CIPHER, extra="encryption", purpose=purpose)
 
 
 def fetch_compiler() -> None:

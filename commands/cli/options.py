@@ -59,6 +59,8 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     """Where `file` was read from."""
     accept: Path | None = None
     accept_all: bool = False
+    first_seed: int = 0
+    """Where the seeds begin if there is no `seed`."""
     subject: Any = None
     """The `Subject` that is tested. Copies of the request keep it, and so its loaded system."""
 
@@ -147,6 +149,7 @@ def request_from(values: Mapping[str, Any]) -> Request:
         changes=_changes(values, file or Scenario(workload="")),
         accept=values.get("accept"),
         accept_all=values.get("accept_all", False),
+        first_seed=values.get("first_seed") or 0,
     )
     if request.concurrency is not None:
         parse_concurrency(request.concurrency, 1)

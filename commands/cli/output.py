@@ -48,6 +48,7 @@ from reports.accounts import (
     happened_phrase,
     runs_phrase,
 )
+from reports.catalogue import keys_and_gaps
 from reports.cluster_crash import state_lines
 from reports.crash_lines import crash_of_story, first_card
 from reports.fault_counts import faults_phrase
@@ -217,9 +218,12 @@ def _sharing_hint(summary: Summary) -> list[str]:
 
 
 def _went_through(summary: Summary, *, verbose: bool) -> list[str]:
+    keys, gaps = keys_and_gaps([summary])
     return [
         *wrapped("  rollback:  ", rollbacks_phrase([summary])),
+        *wrapped("  keys:      ", keys),
         *wrapped("  faults:    ", faults_phrase([summary])),
+        *wrapped("  gaps:      ", gaps if summary.is_search else ""),
         *wrapped("  cluster:   ", cluster_phrase([summary])),
         *gap_lines(summary, None if verbose else PASS_LINES),
         *wrapped("  time:      ", summary.thin.get("time", "")),
@@ -290,7 +294,10 @@ def print_job_verdict(summaries: Sequence[Summary], places: Sequence[str], page:
         lines += wrapped("  why:       ", job.reason.partition("\n")[0])
         _print_lines([*lines, f"  report:    {page}"] if page else lines)
         return
+    keys, gaps = keys_and_gaps(runs)
+    lines += wrapped("  keys:      ", keys)
     lines += wrapped("  faults:    ", faults_phrase(runs))
+    lines += wrapped("  gaps:      ", gaps)
     lines += wrapped("  cluster:   ", cluster_phrase(runs))
     lines += accepted_in_short(runs)
     lines += [line for one in runs for line in allowed_lines(one)]

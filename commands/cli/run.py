@@ -13,6 +13,8 @@ import click
 import msgspec
 from click.core import ParameterSource
 
+from cluster.systems.missing_library import install_command
+from commands.campaign.extras import has_cipher
 from commands.campaign.run.progress import Progress
 from commands.campaign.run.stages import Stage, listening
 from commands.campaign.run.timestamps import start_time_now
@@ -62,6 +64,12 @@ QUICK_S = 1.0
 )
 @system_option
 @scenario_options
+@click.option(
+    "--first-seed",
+    type=click.IntRange(0, 2**62),
+    metavar="N",
+    help="Begin the seeds here instead of at 0, so that the same command tries other runs.",
+)
 @accept_options
 @host_options
 @output_options
@@ -81,6 +89,8 @@ def command(**values: Any) -> int:
     source = click.get_current_context().get_parameter_source("hosts")
     if source is ParameterSource.COMMANDLINE and "ssh" not in request.worlds:
         raise UserMistake("--hosts needs --world ssh")
+    if values["first_seed"] is not None and request.seed is not None:
+        raise UserMistake("--first-seed does not fit --seed or --scenario, which name the one seed")
     if request.workload is None and not request.subject.default_workload():
         request = msgspec.structs.replace(request, workload=_first_workload(request))
     return _run(request)
@@ -116,6 +126,9 @@ def _run(request: Request) -> int:
     from commands.cli.world_comparison import compare
 
     scenarios = _scenarios(request)
+    if request.workload is None and not has_cipher():
+        command = install_command("reprise-harness[encryption]")
+        print_notice(f"data keys are left out; they need the extra encryption: {command}")
     seek_mounted_disks(scenarios)
     prepare_worlds(*scenarios, reach=request.reach, subject=request.subject)
     summaries = _in_each_world(scenarios, request)

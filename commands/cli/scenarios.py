@@ -36,7 +36,8 @@ def scenarios_from(
         raise UserMistake("no workload: name one, or give --scenario")
     scenarios = []
     for world in request.worlds or worlds:
-        scenario = request.scenario(name, world, request.seed or 0)
+        seed = request.first_seed if request.seed is None else request.seed
+        scenario = request.scenario(name, world, seed)
         if request.file is None:
             hosts = len(request.reach.hosts) if world == "ssh" else 0
             defaults = request.subject.usual_size(world, hosts)

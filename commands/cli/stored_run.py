@@ -41,7 +41,7 @@ def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> Job:
     """Return the job for `run`; `values` are the options for hosts, system and cause."""
     reach, copy = reach_from(values), choose_copy(run, values.get("system"))
     known = known_in(run, copy)
-    require_encryption(load_scenario(run.read_scenario(), known).workload)
+    require_encryption(load_scenario(run.read_scenario(), known))
     return Job(
         run=run,
         known=known,

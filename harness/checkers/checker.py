@@ -80,6 +80,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     unmet_faults: Sequence[Fault] = ()
     """The faults of its disks that no call has met."""
     is_cut_off: bool = False
+    refused_disks: Mapping[str, Mapping[str, Any]] = {}
+    """Node of the reference cluster that has failed and is down -> the dump of its disk."""
 
 
 class Checker(Protocol):

@@ -65,7 +65,7 @@ def read_and_render(store, plotted=None):
         assert json.loads(run.results.read_text()) == dict(run.read_results()), run.path
         assert run.read_history().operations, run.path
         assert run.read_trace(), run.path
-        run.report.unlink()
+        run.report.unlink(missing_ok=True)  # a search renders only the runs that it shows
         if plotted is None or run.test_name in plotted:
             assert run_command(["report", str(run.path)]) == 0, run.path
         else:

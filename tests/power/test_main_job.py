@@ -10,6 +10,7 @@ import pytest
 
 from cluster.reference.encryption.applier import EncryptionApplier
 from cluster.reference.encryption.errors import LocalEpochRollback
+from cluster.reference.encryption.key_applier import KeyApplier
 from cluster.reference.machine.components import Components
 from cluster.reference.node.crash_points import CATALOGUE, SEGMENT_POINTS
 from cluster.reference.node.journal import Journal
@@ -17,6 +18,7 @@ from cluster.reference.storage.wal import WriteAheadLog
 from cluster.trace import Halted, Started
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.event_order import scenario_by_events
+from commands.campaign.reference.guarantees import needed_under_keys
 from commands.campaign.reference.main_job import MAIN_JOB
 from commands.campaign.reference.plan import make_plan
 from commands.campaign.reference.requirements import check_requirements
@@ -29,6 +31,8 @@ from workloads.reference.registry import POISONS, ROLLBACKS
 
 pytestmark = pytest.mark.slow
 
+UNDER_KEYS = needed_under_keys(Scenario(workload="registry", **MAIN_JOB["sim"]))
+
 
 def simulated(seed, parts=None, **fields):
     fields = {**USUAL["sim"], **MAIN_JOB["sim"], **fields}
@@ -38,6 +42,8 @@ def simulated(seed, parts=None, **fields):
 
 
 def first_finding(**parts):
+    if "applier" in parts:  # nodes with data keys extend it
+        parts["key_applier"] = type("WithKeys", (parts["applier"], KeyApplier), {})
     for seed in range(MAIN_JOB_SEEDS):
         results = simulated(seed, Components(**parts)).results
         if results.valid is False:
@@ -55,6 +61,7 @@ def test_the_seeds_reach_every_crash_point_and_every_ending():
     assert hit == {point for point in CATALOGUE | SEGMENT_POINTS if not point.startswith("join.")}
     assert {run.plan["poison"] for run in runs} == {*POISONS}
     assert {run.plan["rollback"] for run in runs if run.facts["rollbacks_halted"]} == {*ROLLBACKS}
+    assert all(any(run.facts.get(fact) for run in runs) for fact in UNDER_KEYS)
     assert not any(fact.endswith("on_trust") for run in runs for fact in run.facts)
 
 

@@ -99,7 +99,7 @@ def numbers(pattern, text):
 
 
 def listed_faults(text):
-    line = re.search(r"faults: (.*?) (?:cluster|never|rests on|promise|disk|limit):", text)[1]
+    line = re.search(r"faults: (.*?) (?:cluster|gaps|never|rests on|promise|disk|limit):", text)[1]
     listed = Counter()
     for count, noun, at_points in re.findall(r"(\d+) ([a-z ]+[a-z])(?: \((\d+) at [^)]*\))?", line):
         singular = SINGULAR.get(noun, noun.removesuffix("s"))

@@ -11,14 +11,12 @@ cleartext.
 
 On nodes with several Raft groups there is no ``enable-raft``: the cluster refuses it.
 
-Operations: those of the register workload; ``bootstrap`` [storage key, raft key], ``rotate``
-[purpose, key], ``enable-storage``, ``enable-raft``, completed with index and decision; ``mistake``
-(one of `MISTAKES`), ``ok`` when the cluster has rejected it.
+Operations: those of the register workload; those of `workloads.reference.key_changes`, completed
+with index and decision; ``mistake`` (one of `MISTAKES`), ``ok`` when the cluster has rejected it.
 """
 
 from __future__ import annotations
 
-from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, Final, Literal
 
@@ -68,23 +66,22 @@ from harness.generator import (
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
+from workloads.reference.key_changes import FIRST_KEYS, KEY_CHANGES, key_request
 from workloads.reference.kv_checkers import shared_checkers
 from workloads.reference.kv_client import TIMEOUT_NS, KeyValueConnection, answers_understood
 from workloads.reference.leader_client import LeaderConnection
+from workloads.reference.poisons import COLLIDING, POISONS, ending
 from workloads.reference.register import RegisterClient
-from workloads.reference.registry import COLLIDING, POISONS, RegistryClient, ending
+from workloads.reference.registry import RegistryClient
 from workloads.register import register_load
 
 _MS = 1_000_000
-
-FIRST_KEYS = (1, 2)
-"""The data keys of the bootstrap, for storage and raft."""
 
 ROTATIONS_MAX = 200
 """More than a run has time for."""
 
 _RETRY_NS = 100 * _MS
-_KEY_CHANGES = ("bootstrap", "rotate", "enable-storage", "enable-raft", "mistake")
+_KEY_CHANGES = (*KEY_CHANGES, "mistake")
 
 EARLY = "early-rotation"
 MISTAKES = ("second-bootstrap", "used-id", "no-key", "old-epoch")
@@ -165,7 +162,7 @@ class LifecycleClient:
             return _mistake(operation.value)
         if operation.f == "bootstrap" and self._guessed_epoch:
             return [_raw(_guessed_bootstrap(operation.value, self._nodes, self._guessed_epoch))]
-        return [_request(operation)]
+        return [key_request(operation)]
 
     def close(self) -> None:
         """See `Client`."""
@@ -173,29 +170,6 @@ class LifecycleClient:
         self._writers.close()
         if self._connection is not None:
             self._connection.close()
-
-
-def _request(operation: Operation) -> Request:
-    """Return the administrative request of an operation."""
-    if operation.f == "bootstrap":
-        storage, raft = operation.value
-        return Request(
-            "admin.BootstrapEncryption",
-            {
-                "storage_dek_id": storage,
-                "wrapped_storage_dek": _wrapped(storage),
-                "raft_dek_id": raft,
-                "wrapped_raft_dek": _wrapped(raft),
-            },
-        )
-    if operation.f == "rotate":
-        purpose, key_id = operation.value
-        return Request(
-            "admin.RotateDEK",
-            {"purpose": purpose, "new_dek_id": key_id, "wrapped_new_dek": _wrapped(key_id)},
-        )
-    what = "Storage" if operation.f == "enable-storage" else "Raft"
-    return Request(f"admin.Enable{what}Envelope", {})
 
 
 def _guessed_bootstrap(keys: list[int], nodes: Sequence[str], epoch: int) -> bytes:
@@ -234,10 +208,6 @@ def _mistake(kind: str) -> list[Request]:
 
 def _raw(payload: bytes, group: int = 0) -> Request:
     return Request("inspect.propose_raw", {"payload": payload.hex()}, group)
-
-
-def _wrapped(key_id: int) -> str:
-    return b64encode(wrapped_data_key(key_id)).decode()
 
 
 _POISONS: Final = tuple(kind for kind in POISONS if kind not in ("kek", "malformed"))

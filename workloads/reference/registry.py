@@ -3,31 +3,29 @@
 Writers (the nodes, by identity) register under data-encryption keys with increasing epochs, repeat
 an epoch, try smaller ones, and use identities that collide in 16 bits. Now and then a key is
 written, which moves the durable applied index. The leader refuses entries that would halt replicas.
-At the very end one such *poison* entry may bypass the leader's check: every replica must halt at
-it, and again after a restart; one of them may be crashed while it halts. Nodes with several Raft
-groups must then serve the others, which a last write shows. `workloads.reference.rollbacks` draws
-the poison that is a rollback, and `workloads.reference.aimed_faults` may come before it.
+At the very end one such entry may bypass the leader's check (`workloads.reference.poisons`), and
+`workloads.reference.aimed_faults` may come before it. With `workloads.reference.registry_keys` the
+data keys exist, and are rotated.
 
 Operations: ``register`` {dek_id, full_node_id, epoch}, completed with raft index and decision;
 ``write`` [key, value], at the very end ``write-beside``; ``read-rows``: the rows of every node;
-``propose_raw`` {dek_id, full_node_id, epoch}, or {payload} in hexadecimal: the poison. A scenario
-file may list operations that replace the load (`workloads.reference.fixed`), with `writer`, a name,
-in place of the identity.
+``propose_raw`` {dek_id, full_node_id, epoch}, or {payload} in hexadecimal: the poison; those of
+`workloads.reference.key_changes`. A scenario file may list operations that replace the load
+(`workloads.reference.fixed`), with `writer`, a name, in place of the identity.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
-from cluster.reference.encryption.identity import full_node_id, node16
-from cluster.reference.encryption.payloads import Bootstrap, Registration
+from cluster.reference.encryption.payloads import Registration
 from cluster.reference.group_keys import key_in
 from cluster.reference.machine.entries import (
     OPCODE_REGISTRATION,
-    encode_bootstrap_payload,
     encode_registration_payload,
 )
 from cluster.reference.machine.key_ranges import group_of
@@ -36,21 +34,18 @@ from cluster.worlds.tape import Stream
 from cluster.worlds.world import World, groups_of
 from harness.checkers.reference.durability.acknowledged import logged_register
 from harness.checkers.reference.registry.checker import RegistryModel
+from harness.checkers.reference.registry.key_lifecycle import KeyRules
+from harness.checkers.reference.registry.key_model import KEY_AGES
 from harness.checkers.reference.replay_window import ReplayWindow
-from harness.checkers.run.availability import CATCH_UP, RESTART_HALTED
 from harness.errors import UserMistake
 from harness.generator import (
-    NOTHING,
     SECOND_NS,
     Context,
     Generator,
     Generatorish,
-    clients,
     generator,
-    nemesis,
     once,
     phases,
-    sleep,
 )
 from harness.history.operation import Operation
 from harness.runner.test import Workload
@@ -59,49 +54,53 @@ from workloads.exact import CLOSING
 from workloads.reference.aimed_faults import (
     AIMED_KILL,
     AIMED_POWER_LOSS,
+    AIMED_SNAPSHOT,
     aimed_kill,
     aimed_power_loss,
+    aimed_snapshot,
 )
 from workloads.reference.fixed import Step, fixed_load, steps_from
+from workloads.reference.key_changes import CUTOVERS, KEY_CHANGES, key_request
 from workloads.reference.kv_checkers import shared_checkers
 from workloads.reference.kv_client import answers_understood
 from workloads.reference.leader_client import LeaderConnection
-from workloads.reference.registry_steps import ENDING_DEK, after_acknowledged, registration, retried
-from workloads.reference.rollbacks import FAULTS_BEFORE, WithRollback
+from workloads.reference.poisons import (
+    COLLIDING,
+    HALT_STRIKES,
+    LAST_WRITE,
+    NEW_ROW,
+    POISONS,
+    ROLLBACKS,
+    ending,
+    last_write,
+)
+from workloads.reference.registry_keys import (
+    DATA_KEY,
+    IN_TURN,
+    KEY_OPTIONS,
+    LAST_KEY,
+    NO_KEYS,
+    PURPOSES,
+    KeyPlan,
+    allows_keys,
+    has_data_keys,
+    key_plan,
+)
+from workloads.reference.registry_steps import ENDING_DEK, registration
 
 _MS = 1_000_000
 TIMEOUT_NS = 1000 * _MS
 
-COLLIDING = ("n498", "n784")
-"""Two names whose identities have the same low 16 bits."""
-
-POISONS = (
-    "none",
-    "rollback",
-    "collision-less",
-    "collision-equal",
-    "collision-greater",
-    "kek",
-    "malformed",
-)
-"""Kinds of poison entries at the end of a run; one is drawn."""
-
-_NEW_ROW = "new-row"
-ROLLBACKS = (_NEW_ROW, *FAULTS_BEFORE)
-"""Kinds of rollback: of a row that the entry before it has made, or of one of the load's rows."""
+_OUTSIDERS: Final = tuple(f"w{number}" for number in range(1, 6))
+"""The writers in place of the nodes, if these have data keys. A node then registers its own epochs,
+and refuses to start if somebody else has.
+"""
+_AIMED_WRITER: Final = "w0"
+"""The load uses the same data keys, so the rows of the aimed kill need a writer of their own."""
 
 _WEIGHTED_POISONS = (*POISONS, "kek", "none", *["rollback"] * 6)
 _ENDINGS = tuple((poison, rollback) for rollback in ROLLBACKS for poison in _WEIGHTED_POISONS)
 """What one draw chooses from. Stored tapes hold places in this table, so add only at its end."""
-
-HALT_STRIKES = ("none", "none", "kill-leader", "kill-follower", "power-leader", "power-follower")
-"""How and where a node is crashed at ``eng.halt`` when the poison arrives; one is drawn."""
-
-POISONED_EPOCH = 5
-"""The epoch of the new row that a poison entry conflicts with."""
-
-LAST_WRITE: Final[list[Any]] = ["last", 0]
-"""The write after the healing that shows that the cluster is still available."""
 
 _WRITES = ("write", "write-beside")
 
@@ -145,6 +144,8 @@ class RegistryClient:
             self._connection.close()
 
     def _request(self, operation: Operation) -> Request:
+        if operation.f in KEY_CHANGES:
+            return key_request(operation)
         if operation.f in _WRITES:
             self._sequence += 1
             key, value = operation.value
@@ -187,7 +188,8 @@ def _complete(operation: Operation, reply: Reply, node: str) -> Operation:
         if operation.f in _WRITES:
             return operation.completed("ok", node=node)
         done = {"index": reply.value["index"], "decision": reply.value["decision"]}
-        return operation.completed("ok", {**operation.value, **done}, node=node)
+        asked = {} if operation.f in KEY_CHANGES else operation.value
+        return operation.completed("ok", {**asked, **done}, node=node)
     return operation.completed(
         "fail" if reply.definite else "info", error=f"{reply.code}: {reply.message}", node=node
     )
@@ -206,24 +208,48 @@ OPTIONS: dict[str, Any] = {
     "rollback": Literal[ROLLBACKS],
     AIMED_KILL: bool,
     AIMED_POWER_LOSS: bool,
+    AIMED_SNAPSHOT: bool,
+    **KEY_OPTIONS,
 }
+
+
+def turn(options: Mapping[str, Any], seed: int) -> dict[str, Any]:
+    """Return `options` with the choices of `seed`, if the seeds take turns at the data keys.
+
+    Every other seed has no keys, and the next kind of poison. Those between them go through all
+    combinations of the options of keys. Draws would miss some of these in a job of 40 seeds.
+    """
+    if options.get(DATA_KEY) != IN_TURN:
+        return dict(options)
+    number, has_keys = divmod(seed, 2)
+    if not (has_keys and allows_keys(options)):
+        poison = {} if "rollback" in options else {"poison": POISONS[number % len(POISONS)]}
+        return {**poison, **options, DATA_KEY: NO_KEYS}
+    number, age = divmod(number, len(KEY_AGES))
+    number, purpose = divmod(number, len(PURPOSES))
+    chosen = {"rotated": PURPOSES[purpose], "cutovers": number % (len(CUTOVERS) + 1)}
+    return {**chosen, **options, DATA_KEY: KEY_AGES[age]}
 
 
 def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     """Draw the options that the scenario leaves open."""
     poison, rollback = _ENDINGS[draw.below(len(_ENDINGS))]
-    if "rollback" in options:
+    if "rollback" in options or has_data_keys(options):
         poison = "rollback"
     is_rollback = options.get("poison", poison) == "rollback"
-    return {
+    drawn = {
         "poison": poison,
         **({"rollback": rollback} if is_rollback else {}),
         "halt_strike": HALT_STRIKES[draw.below(len(HALT_STRIKES))],
         "writer_count": (1, 3, 6)[draw.below(3)],
         "deks": 1 + draw.below(3),
         "put_percent": (5, 15, 40)[draw.below(3)],
-        **options,
     }
+    if has_data_keys(options):
+        drawn["deks"] = LAST_KEY
+        drawn["rotated"] = PURPOSES[draw.below(len(PURPOSES))]
+        drawn["cutovers"] = draw.below(len(CUTOVERS) + 1)
+    return {**drawn, **options}
 
 
 CALM_NS = 4 * SECOND_NS
@@ -239,7 +265,8 @@ class _Load:
     """
 
     def __init__(self, options: Mapping[str, Any]) -> None:
-        self.writers = (COLLIDING[0], *options["nodes"])[: options["writer_count"]]
+        others = _OUTSIDERS if has_data_keys(options) else options["nodes"]
+        self.writers = (COLLIDING[0], *others)[: options["writer_count"]]
         self.deks = options["deks"]
         # After listed operations it takes other keys: their rows could refuse all its epochs.
         self.first_dek = ENDING_DEK + 1 if CLOSING in options else 1
@@ -281,124 +308,65 @@ def _fixed(raw: Sequence[Any]) -> Generator:
     return fixed_load(steps)
 
 
-def _last_write(f: str, key: str) -> Generator:
-    """Return a generator that repeats one write until it succeeds or the time for recovery is over.
-
-    It detects a Raft group that is dead after the last fault; reading rows from single nodes would
-    still work.
-    """
-    return retried({"f": f, "value": [key, 0]})
-
-
-def _poison(poison: str) -> dict[str, Any]:
-    """Return the entry that must halt every replica after n498 has registered under key 9 with
-    epoch 5.
-    """
-    first, second = COLLIDING
-    if poison == "rollback":
-        return registration("propose_raw", ENDING_DEK, first, POISONED_EPOCH - 1)
-    if poison.startswith("collision"):
-        ahead = {"less": -1, "equal": 0, "greater": 1}[poison.removeprefix("collision-")]
-        return registration("propose_raw", ENDING_DEK, second, POISONED_EPOCH + ahead)
-    payload = encode_bootstrap_payload(Bootstrap(8, b"storage", 9, b"raft", ()))
-    if poison == "malformed":
-        payload = payload[:-1]
-    return {"f": "propose_raw", "value": {"payload": payload.hex()}}
-
-
-def ending(
-    poison: str,
-    halt_strike: str,
-    groups: int,
-    rollback: str = _NEW_ROW,
-    *,
-    is_real_time: bool = False,
-) -> Generatorish:
-    """Return the end of the run: the poison entry, with what comes before and after it."""
-    if poison == "none":
-        return NOTHING
-    if poison != "rollback" or rollback == _NEW_ROW:
-        return _halting(_poison(poison), halt_strike, groups, is_real_time=is_real_time)
-
-    def roll_back(drawn: dict[str, int] | None) -> Generator:
-        entry = {"f": "propose_raw", "value": drawn} if drawn else _poison(poison)
-        return phases(
-            FAULTS_BEFORE[rollback],
-            nemesis({"f": CATCH_UP}),
-            # The poison is sent only once, so a leader must be known to take entries.
-            clients(_last_write("write", key_in(0, LAST_WRITE[0], groups))),
-            _halting(entry, halt_strike, groups, is_real_time=is_real_time),
+def _epilogue(options: Mapping[str, Any], keys: KeyPlan | None) -> Generator:
+    """Return what follows the load: the last changes of keys, the aimed faults and the poison."""
+    by_age = keys.by_age if keys else {}
+    steps = generator(
+        ending(
+            str(options["poison"]),
+            options["halt_strike"],
+            options.get("groups", 1),
+            options.get("rollback", NEW_ROW),
+            is_real_time=options.get("is_real_time", False),
+            keys=by_age[keys.age] if keys else (),
         )
-
-    return WithRollback(clients(once({"f": "read-rows"})), roll_back)
-
-
-def _halting(
-    poison: dict[str, Any], halt_strike: str, groups: int, *, is_real_time: bool
-) -> Generator:
-    """Return a new row, the `poison`, the restart of all nodes, and a write to each of the other
-    groups. The restart replays the new row, so even a short run has a replay.
-
-    Further starts cost next to nothing in simulation, and nothing with several groups, where a
-    restarted node stays up. Other nodes get only one.
-    """
-    arm = None
-    if halt_strike != "none":
-        action, target = halt_strike.split("-")
-        arm = {"f": "arm", "value": {"targets": [target], "point": "eng.halt", "action": action}}
-    new_row = registration("register", ENDING_DEK, COLLIDING[0], POISONED_EPOCH)
-    if is_real_time and groups == 1:
-        halt = phases(clients(once(poison)), nemesis({"f": RESTART_HALTED}))
-        return phases(nemesis(arm), after_acknowledged(new_row, halt))
-    restart = [sleep(2 * SECOND_NS), {"f": "start"}]
-    return phases(
-        nemesis(arm),
-        clients(once(new_row)),
-        clients(once(poison)),
-        nemesis([*restart, *restart, sleep(SECOND_NS)]),
-        *[
-            clients(_last_write("write-beside", key_in(group, "beside", groups)))
-            for group in range(1, groups)
-        ],
     )
+    rows = [(of_age[0], _AIMED_WRITER) for of_age in by_age.values()]
+    aimed: dict[str, Callable[..., Generator]] = {
+        AIMED_POWER_LOSS: partial(aimed_power_loss, options["nodes"]),
+        AIMED_SNAPSHOT: aimed_snapshot,
+        AIMED_KILL: partial(aimed_kill, options["nodes"], rows=rows),
+    }
+    # A node that encrypts registers itself after a restart, and the kill would hit that entry.
+    order = [AIMED_KILL, AIMED_POWER_LOSS, AIMED_SNAPSHOT] if keys else [*aimed]
+    for option in filter(options.get, reversed(order)):
+        steps = aimed[option](then=steps)
+    return keys.completed(then=steps) if keys else steps
 
 
 def workload(options: Mapping[str, Any]) -> Workload:
-    """Return the workload. Raises UserMistake for invalid listed operations.
+    """Return the workload. Raises UserMistake for invalid listed operations, and for options
+    that need a cluster without data keys.
 
     Options: `poison` (one of `POISONS`), `rollback` (one of `ROLLBACKS`), `halt_strike` (one of
-    `HALT_STRIKES`), `aimed_kill`, `aimed_power_loss`, `writer_count`, `deks` and `put_percent`; or
-    `operations`, which replace the load.
+    `HALT_STRIKES`), `aimed_kill`, `aimed_power_loss`, `aimed_snapshot`, `KEY_OPTIONS`,
+    `writer_count`, `deks` and `put_percent`; or `operations`, which replace the load.
     """
     poison = str(options["poison"])
     expected = "" if poison == "none" else poison.split("-", maxsplit=1)[0]
-    rollback = options.get("rollback", _NEW_ROW)
-    load = _Load(options)
+    rollback = options.get("rollback", NEW_ROW)
     operations = options.get("operations")
+    load, keys = generator(_Load(options).operation), key_plan(options)
+    if keys and not allows_keys(options):
+        other = f"the poison {poison}" if operations is None else "the option operations"
+        raise UserMistake(f"option {DATA_KEY}: {other} needs a cluster without keys; choose one")
     fixed = None if operations is None else _fixed(operations)
     poisoned = any(step["f"] == "propose_raw" for step in operations or ())
     read_rows = once({"f": "read-rows"})
     groups = options.get("groups", 1)
-    last = [_last_write("write", key_in(group, LAST_WRITE[0], groups)) for group in range(groups)]
-    is_real_time = options.get("is_real_time", False)
-    epilogue = generator(
-        ending(poison, options["halt_strike"], groups, rollback, is_real_time=is_real_time)
-    )
-    if options.get(AIMED_KILL):
-        epilogue = aimed_kill(options["nodes"], then=epilogue)
-    if options.get(AIMED_POWER_LOSS):
-        epilogue = aimed_power_loss(options["nodes"], then=epilogue)
+    last = [last_write("write", key_in(group, LAST_WRITE[0], groups)) for group in range(groups)]
     return Workload(
         name="registry",
         client=RegistryClient(),
-        generator=fixed or generator(load.operation),
+        generator=fixed or (keys.among(load) if keys else load),
         final_generator=read_rows if poisoned else phases(*last, read_rows),
-        epilogue=epilogue,
+        epilogue=_epilogue(options, keys),
         checkers=(
             ReplayWindow(),
             RegistryModel(),
+            *([KeyRules()] if keys else ()),
             *shared_checkers(
-                logged_register, may_fail=("propose_raw", "write"), aside=("read-rows",)
+                logged_register, may_fail=("propose_raw", "write", *CUTOVERS), aside=("read-rows",)
             ),
         ),
         stimuli={"registrations_committed": 1},
@@ -409,6 +377,3 @@ def workload(options: Mapping[str, Any]) -> Workload:
             "writers": [COLLIDING[0], *options["nodes"], COLLIDING[1]],
         },
     )
-
-
-assert node16(full_node_id(COLLIDING[0])) == node16(full_node_id(COLLIDING[1]))

@@ -25,6 +25,9 @@ from harness.history.operation import Operation
 ENDING_DEK: Final = 9
 """The data key of the rows that the end of a run makes; the load never uses it."""
 
+FILLER: Final = "x" * 8192
+"""A value that fills a segment of the log, so that the next entry begins another."""
+
 _RETRY_NS: Final = SECOND_NS // 5
 
 

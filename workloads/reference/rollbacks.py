@@ -6,7 +6,7 @@ what the replicas go through between the row's last change and the rollback.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
@@ -34,15 +34,13 @@ from harness.generator import (
 )
 from harness.history.operation import Operation
 from harness.scenario import GROUPS_MAX
-from workloads.reference.registry_steps import ENDING_DEK
+from workloads.reference.registry_steps import ENDING_DEK, FILLER
 
 _ALL: Final = {"targets": ["all"]}
 _SNAPSHOT: Final = ({"f": "snapshot", "value": {}}, sleep(SECOND_NS // 2))
 _RESTORE: Final = {"f": "reconfigure", "value": {**_ALL, "durability": "snapshot"}}
 _KEY: Final = key_in(0, "filler", GROUPS_MAX)
 """It is in the group of the registry, however many groups there are."""
-_FILLER: Final = "x" * 8192
-"""A value that fills a segment of the log, so that the next entry begins another."""
 
 
 def _crash_in_new_segment(action: str, fault: str) -> Generator:
@@ -55,7 +53,7 @@ def _crash_in_new_segment(action: str, fault: str) -> Generator:
         {**_ALL, "point": "segment.written", "action": action},
     ]
     return phases(
-        clients({"f": "write", "value": [_KEY, _FILLER]}),
+        clients({"f": "write", "value": [_KEY, FILLER]}),
         nemesis([{"f": "arm", "value": order} for order in orders]),
         clients({"f": "write", "value": [_KEY, 0]}),
         nemesis(
@@ -77,15 +75,18 @@ With the durability ``snapshot`` a node rebuilds its store from its snapshot whe
 """
 
 
-def draw_rollback(states: Mapping[str, Any], below: Callable[[int], int]) -> dict[str, int] | None:
+def draw_rollback(
+    states: Mapping[str, Any], below: Callable[[int], int], keys: Collection[int] = ()
+) -> dict[str, int] | None:
     """Return a registration below the epoch of a row of the load; None if none is above 0.
 
-    `states` is the result of ``read-rows``. `below(n)` draws a number in [0, n).
+    `states` is the result of ``read-rows``. `below(n)` draws a number in [0, n). With `keys`, the
+    row is under one of these data keys.
     """
     rows = [
         (dek_id, row)
         for dek_id, row in _newest_rows(states)
-        if row.last_seen_epoch and dek_id != ENDING_DEK
+        if row.last_seen_epoch and (dek_id in keys if keys else dek_id != ENDING_DEK)
     ]
     if not rows:
         return None
@@ -116,6 +117,7 @@ class WithRollback(msgspec.Struct, frozen=True):
 
     read: Generator
     then: Callable[[dict[str, int] | None], Generator]
+    keys: Collection[int] = ()
     has_asked: bool = False
     """Until then, a read that completes is that of the phase before."""
 
@@ -124,9 +126,9 @@ class WithRollback(msgspec.Struct, frozen=True):
         if answer is None or answer is PENDING:
             return PENDING
         item, rest = answer
-        return item, WithRollback(rest, self.then, has_asked=True)
+        return item, WithRollback(rest, self.then, self.keys, has_asked=True)
 
     def update(self, context: Context, event: Operation) -> Generator:
         if not self.has_asked or event.type == "invoke":
             return self
-        return self.then(draw_rollback(event.value or {}, context.random.below))
+        return self.then(draw_rollback(event.value or {}, context.random.below, self.keys))

@@ -6,7 +6,7 @@ unreadable parts are reported in it, not raised.
 """
 
 import zlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 import msgspec
@@ -18,7 +18,7 @@ from cluster.reference.encryption.registry_rows import REGISTRY_PREFIX
 from cluster.reference.encryption.sidecar_file import read_sidecar
 from cluster.reference.machine.sealed_rows import is_encrypted
 from cluster.reference.machine.state_hash import StateHash
-from cluster.reference.node.journal import Journal
+from cluster.reference.node.journal import ENTRY, Journal, entry_index
 from cluster.reference.node.membership import configuration_as_data
 from cluster.reference.probe import SilentProbe
 from cluster.reference.raft.configuration import decode_configuration, is_configuration
@@ -27,6 +27,8 @@ from cluster.reference.storage.disk import Disk
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.reference.storage.snapshot_files import SnapshotFiles, SnapshotUnusable
 from cluster.reference.storage.store_directory import StoreDirectory
+from cluster.reference.storage.wal import LogDamaged
+from cluster.reference.storage.wal_frames import decode_segment_header, read_frames
 
 _UNFINISHED = (".tmp", ".spool", ".backup", ".new")
 
@@ -87,7 +89,11 @@ def _dump_group(disk: SimDisk, root: str) -> dict[str, Any]:
 
 
 def _dump_log(disk: SimDisk, root: str) -> dict[str, Any]:
-    journal = Journal.open(disk, f"{root}/wal", SilentProbe(), 1 << 62)
+    try:
+        journal = Journal.open(disk, f"{root}/wal", SilentProbe(), 1 << 62)
+    except LogDamaged as error:
+        intact = sorted({*_intact_entries(disk, f"{root}/wal")})
+        return {"unreadable": f"{type(error).__name__}: {error}", "intact_entries": intact}
     found = journal.recovered
     journal.close()
     state = found.hard_state
@@ -104,6 +110,14 @@ def _dump_log(disk: SimDisk, root: str) -> dict[str, Any]:
             if is_configuration(entry.data)
         ],
     }
+
+
+def _intact_entries(disk: SimDisk, directory: str) -> Iterator[int]:
+    """Yield the indexes of the entries in each segment, up to its first damaged frame."""
+    for _, content in _files(disk, directory):
+        if content and (header := decode_segment_header(content)):
+            records, _ = read_frames(content, header[1])
+            yield from (entry_index(payload) for kind, payload in records if kind == ENTRY)
 
 
 def _dump_snapshots(disk: SimDisk, root: str) -> list[dict[str, Any]]:

@@ -46,6 +46,12 @@ def _state_record(state: HardState) -> tuple[int, bytes]:
     return STATE, _ENTRY_HEAD.pack(state.term, state.commit) + state.vote.encode()
 
 
+def entry_index(payload: bytes) -> int:
+    """Return the index in the payload of an ``ENTRY`` record."""
+    index: int = _ENTRY_HEAD.unpack_from(payload)[0]
+    return index
+
+
 class Journal:
     """Writes Raft's persistent state. Create one with `open` for each replica and incarnation."""
 

@@ -115,7 +115,7 @@ def _check_cluster_run(run: RunFolder, cause: Cause, build: str) -> None:
             f"{run.path} ran in real time, and the reference cluster is bisected in simulation; "
             f"first run: {CALLED} shrink {shlex.quote(str(run.path))}"
         )
-    require_encryption(scenario.workload)
+    require_encryption(scenario)
 
 
 def _find_checkout(code: str) -> tuple[Path, Path]:

@@ -19,11 +19,14 @@ from harness.checkers.reference.durability.survived_crashes import (
     BEFORE_CRASH,
     BEFORE_MAJORITY_LOSS,
 )
+from harness.checkers.reference.registry.figures import TRIED_UNDER_KEYS, under_key
+from harness.checkers.reference.registry.key_model import KEY_AGES
 from harness.checkers.reference.replay_window import KILLS_IN_WINDOW
 from harness.run_result import RunResult
 from harness.scenario import Scenario
 from workloads.exact import EXACT
 from workloads.reference.aimed_faults import AIMED_KILL, AIMED_POWER_LOSS
+from workloads.reference.registry_keys import DATA_KEY, IN_TURN, allows_keys
 
 _WORKLOAD: Final = "registry"
 
@@ -56,6 +59,18 @@ def needed_replays(scenario: Scenario) -> dict[str, int]:
     nemeses = make_plan(scenario, Tape(scenario.seed)).drawn["nemesis"]
     needed = {"replayed_entries": 1} if ALWAYS in nemeses else {}
     return needed | {fact: 1 for option, fact in _SHOWN_BY.items() if scenario.options.get(option)}
+
+
+def needed_under_keys(scenario: Scenario) -> dict[str, int]:
+    """Return what many seeds that take turns at the data keys must try under keys of each age."""
+    options = scenario.options
+    if options.get(DATA_KEY) != IN_TURN or not allows_keys(options):
+        return {}
+    rollbacks, *replays = TRIED_UNDER_KEYS
+    tried = [rollbacks] if options.get("poison", "rollback") == "rollback" else []
+    if options.get(AIMED_KILL) and "durability" not in options:
+        tried += replays
+    return {under_key(one, age): 1 for one in tried for age in KEY_AGES}
 
 
 def standing_alone(scenario: Scenario) -> Scenario:

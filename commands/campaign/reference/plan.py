@@ -102,6 +102,7 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
     check_options(scenario.options, scenario.workload, entry.options)
     nodes = node_names(scenario.nodes)
     given = {name: value for name, value in scenario.options.items() if name != EXACT}
+    given = entry.turn(given, scenario.seed)
     options = {**_defaults(draw), **given, "nodes": nodes, "groups": scenario.groups}
     options = entry.swarm(draw, options)
     workload, listed = _as_listed(
@@ -145,8 +146,8 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
         scenario=scenario,
         test=test,
         node=node,
-        parts=node_parts(scenario.bug, scenario.compat if entry.encryption else ""),
-        surroundings=_links(draw, options, KEK if entry.encryption else b"", zeros=scenario.zeros),
+        parts=node_parts(scenario.bug, scenario.compat if node.encryption else ""),
+        surroundings=_links(draw, options, KEK if node.encryption else b"", zeros=scenario.zeros),
         needs=faults.needs.union(
             *[package.needs for package in random_packages(named or further, about)]
         ),
@@ -307,7 +308,7 @@ def _node_config(
         mvcc=options.get("mvcc", False),
         clock_lease_ns=options.get("clock_lease_ms", 10_000) * _MS,
         version_retention_ns=options.get("version_retention_ms", 0) * _MS,
-        encryption=WORKLOADS[scenario.workload].encryption,
+        encryption=WORKLOADS[scenario.workload].has_keys(options),
         **{name: options[name] for name in _REPLICATION if name in options},
     )
 

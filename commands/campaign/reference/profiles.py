@@ -275,7 +275,7 @@ def draw_profile(scenario: Scenario, chosen: AbstractSet[str], draw: Stream) -> 
         make, fields = _usual, {"groups": fields["groups"]}
     changes = make(draw)
     sized = chosen & {"nodes", "time_limit_s"} or scenario.groups > 1
-    if ("faults" in changes and sized) or (make is _damage and workload.encryption):
+    if ("faults" in changes and sized) or (make is _damage and workload.has_keys(scenario.options)):
         make, changes = _episodes, _episodes(draw)  # exact faults name nodes, moments and cutovers
     options = changes.pop("options", {})
     if "faults" in changes:  # their moments fit the usual timeouts

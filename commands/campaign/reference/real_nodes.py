@@ -16,6 +16,7 @@ from cluster.worlds.real_time.log_watch import LogWatch
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import make_plan
 from commands.campaign.reference.real_worlds import make_world
+from commands.campaign.reference.refused_disks import refused_disks
 from commands.campaign.run.outcome import Finished, final_state, judge_run
 from commands.campaign.run.world_errors import world_errors
 from harness.checkers.reference.first_cause import explain_findings
@@ -42,6 +43,7 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
     plan = make_plan(scenario, tape)
     folder.write_scenario(dump_scenario(scenario))
     state: dict[str, Any] = {}
+    disks: dict[str, Any] = {}
 
     async def main() -> None:
         try:
@@ -58,6 +60,7 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
             )
             await interpret(test, world, journal, tape.stream("generator"))
             state.update(await final_state(world, plan.node.groups))
+            disks.update(await refused_disks(world))
         finally:
             await world.down()
 
@@ -74,6 +77,7 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
         journal=journal,
         trace=world.trace(),
         state=state,
+        refused_disks=disks,
         raft=RaftChecker(),
         explain=explain_findings,
         draws=tape.draws(),

@@ -44,7 +44,7 @@ def check_requirements(scenario: Scenario) -> None:
         )
     check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
     check_listed_values(scenario.workload, scenario.options)
-    require_encryption(scenario.workload)
+    require_encryption(scenario)
     plan = make_plan(scenario, Tape(scenario.seed))
     # Simulated disks need nothing; remote hosts are checked when they are reached.
     if scenario.options.get("disk") == "mounted" and scenario.world in ON_THIS_MACHINE:

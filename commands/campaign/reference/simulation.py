@@ -16,6 +16,7 @@ from cluster.worlds.reference.simulator.livelock import Livelock
 from cluster.worlds.reference.simulator.world import SimWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.plan import Plan, make_plan
+from commands.campaign.reference.refused_disks import refused_disks
 from commands.campaign.run.cutting_off import OutOfTime, for_safety, is_cut
 from commands.campaign.run.outcome import Finished, final_state, judge_run
 from commands.campaign.run.stages import report_simulated
@@ -93,22 +94,21 @@ def simulate_plan(
     )
     journal = Journal()
     state: dict[str, Any] = {}
+    disks: dict[str, Any] = {}
 
     async def main() -> None:
         await world.up()
         try:
             await interpret(plan.test, world, journal, tape.stream("generator"))
             state.update(await final_state(world, plan.node.groups))
+            disks.update(await refused_disks(world))
         finally:
             await world.down()
 
     try:
         world.kernel.run(main())
     except Livelock as livelock:
-        test = msgspec.structs.replace(
-            plan.test, checkers=(LivelockFound(livelock.at_ns, str(livelock)),), stimuli={}
-        )
-        plan = msgspec.structs.replace(plan, test=test)
+        plan = _for_livelock(plan, livelock)
     except OutOfTime:
         if not is_cut():  # `interrupt` has given the run up
             raise
@@ -118,6 +118,7 @@ def simulate_plan(
         journal=journal,
         trace=world.trace(),
         state=state,
+        refused_disks=disks,
         raft=_Online(invariants),
         explain=explain_findings,
         draws=tape.draws(),
@@ -127,6 +128,12 @@ def simulate_plan(
         duration_ns=world.now_ns(),
         events=world.kernel.events,
     )
+
+
+def _for_livelock(plan: Plan, livelock: Livelock) -> Plan:
+    checkers = (LivelockFound(livelock.at_ns, str(livelock)),)
+    test = msgspec.structs.replace(plan.test, checkers=checkers, stimuli={})
+    return msgspec.structs.replace(plan, test=test)
 
 
 def _fingerprint(world: SimWorld, history: Sequence[Operation]) -> str:

@@ -17,7 +17,7 @@ from commands.campaign.project.keeping import Used, keep_project
 from commands.campaign.run.shared_plan import Planned
 from commands.campaign.run.stages import CHECKERS, report_stage
 from harness.checkers.acceptance import EVERY_CAUSE, MASKED, Acceptance
-from harness.checkers.checker import Checker, Run
+from harness.checkers.checker import Checker, Run, Valid
 from harness.checkers.composition import compose_checkers
 from harness.checkers.run.cut_off import Unfinished
 from harness.checkers.run.struck_faults import struck_faults
@@ -73,6 +73,7 @@ def judge_run(
     ledgers: Mapping[str, Iterable[LedgerPart]] = MappingProxyType({}),
     entry_writes: WritesByIncarnation = MappingProxyType({}),
     unmet_faults: Sequence[Fault] = (),
+    refused_disks: Mapping[str, Mapping[str, Any]] = MappingProxyType({}),
     acceptance: Acceptance | None = None,
     explain: Explain | None = None,
     annotate: Annotate | None = None,
@@ -92,6 +93,7 @@ def judge_run(
         ledgers=ledgers,
         entry_writes=entry_writes,
         unmet_faults=unmet_faults,
+        refused_disks=refused_disks,
         is_cut_off=any(isinstance(one, Unfinished) for one in plan.test.checkers),
     )
     judgement = judge(
@@ -104,12 +106,8 @@ def judge_run(
         explain=explain,
         annotate=annotate,
     )
-    if scenario.must_strike and judgement.valid != "unknown":
-        # Replays and regression tests are made from the stored scenario. After a fix, their crash
-        # point may never come again. An unknown run keeps the key, so that its replay is the same.
-        scenario = msgspec.structs.replace(scenario, must_strike=False)
     finished = Finished(
-        scenario=scenario,
+        scenario=_for_replays(scenario, judgement.valid),
         results=results(
             judgement,
             format=FORMAT,
@@ -132,6 +130,15 @@ def judge_run(
         draws=draws,
     )
     return _with_accepted(finished)
+
+
+def _for_replays(scenario: Scenario, valid: Valid) -> Scenario:
+    """Return the scenario to store, from which replays and regression tests are made.
+
+    After a fix, their crash point may never come again. An unknown run keeps ``must_strike``, so
+    that its replay is the same.
+    """
+    return scenario if valid == "unknown" else msgspec.structs.replace(scenario, must_strike=False)
 
 
 def _with_accepted(finished: Finished) -> Finished:

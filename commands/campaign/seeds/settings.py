@@ -50,9 +50,11 @@ PERCENT_MAX: Final = 90
 """A run in which all operations are of one kind proves nothing."""
 _LEAST: Final = {"enqueue_percent": 30}
 NUMBER_MAX: Final = 1000
-_NO_EXTREMES: Final = frozenset({*CLUSTER_OPTIONS, "aimed_kill", "aimed_power_loss"})
-"""Options that get no extreme values. `_SETTINGS` draws the options of the cluster, and the aimed
-faults are for the main job and for real nodes.
+_NO_EXTREMES: Final = frozenset(
+    {*CLUSTER_OPTIONS, "aimed_kill", "aimed_power_loss", "aimed_snapshot", "cutovers"}
+)
+"""Options that get no extreme values. `_SETTINGS` draws the options of the cluster, the aimed
+faults are for the main job and for real nodes, and few runs have cutovers.
 """
 
 

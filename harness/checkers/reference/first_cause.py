@@ -6,6 +6,8 @@ from what; there is no table of checkers.
 
 * A finding *taints* its node from its event on, and a snapshot carries that to its receiver.
 * A signature whose first finding is at a tainted node follows from what has tainted that node.
+* A loss that a start shows had happened when the process before ended. So it comes before that
+  exit, which does not say what is wrong.
 * A finding without an event showed at the end of the run, or to a client. It comes after all
   others, and follows from the first cause: a node may lag because another has failed.
 
@@ -16,12 +18,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Final, NamedTuple
 
-from cluster.trace import Event, FalseClaim, Installed, Stopped
+from cluster.trace import Event, FalseClaim, Installed, Started, Stopped
 from harness.checkers.checker import Verdict
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import moment, signed_causes
 from harness.checkers.invariant_names import CODES
-from harness.checkers.reference.meanings import GUARANTEE_OF_RULE, meaning_of
+from harness.checkers.reference.meanings import GUARANTEE_OF_RULE, LOSSES, meaning_of
 from harness.checkers.signature import Cause, cause_in
 from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Traits
@@ -69,7 +71,7 @@ def _mark_followers(
     verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits], trace: Sequence[Event]
 ) -> None:
     """Make each finding a consequence that follows from an earlier one, and name that cause."""
-    signs = _in_order_of_events(verdicts, traits)
+    signs = _in_order_of_events(verdicts, traits, trace)
     accepted = [sign for sign in signs if sign.found.is_accepted]
     cause_of: dict[Cause, Cause] = {}
     taints: dict[str, _Taint] = {}
@@ -90,7 +92,7 @@ def _mark_followers(
 
 
 def _in_order_of_events(
-    verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits]
+    verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits], trace: Sequence[Event]
 ) -> list[_Sign]:
     """Return the findings of the failed checkers. At one event they keep the checkers' order."""
     signs = []
@@ -101,8 +103,20 @@ def _in_order_of_events(
             is_wrong_data = traits[name].promise == "data" or signed.invariant in _WRONG_STATE
             # Any other has the time of its victim, such as a write that was lost much later.
             at_ns = signed.time_ns if signed.event and signed.time_ns is not None else inf
+            if signed.invariant in LOSSES and signed.event == Started.__struct_config__.tag:
+                at_ns = _last_exit_ns(signed.node, at_ns, trace)
             signs.append(_Sign(found, cause_in(signed).signature, at_ns, is_wrong_data))
-    return sorted(signs, key=lambda sign: (sign.at_ns, moment(sign.found)))
+    return sorted(signs, key=_place)
+
+
+def _place(sign: _Sign) -> tuple[float, bool, tuple[int, bool]]:
+    is_loss = sign.found.invariant in LOSSES and sign.at_ns != inf
+    return sign.at_ns, not is_loss, moment(sign.found)
+
+
+def _last_exit_ns(node: str, before_ns: float, trace: Sequence[Event]) -> float:
+    exits = (one for one in rare_events(trace) if type(one) is Stopped and one.node == node)
+    return max((one.at_ns for one in exits if one.at_ns <= before_ns), default=before_ns)
 
 
 def _same_event(sign: _Sign, accepted: Sequence[_Sign]) -> Cause | None:

@@ -6,7 +6,7 @@ docs/reference-cluster.md#invariants has the exact rules. A new invariant needs 
 from typing import Final
 
 from harness.checkers.finding import STIMULUS, Finding
-from harness.checkers.invariant_names import name_of
+from harness.checkers.invariant_names import CODES, name_of
 
 _OF_INVARIANTS: Final = {
     "replay-changes-nothing": "replays of an equal epoch must change nothing",
@@ -56,9 +56,13 @@ _OF_CHECKERS: Final = {
 
 SYNCED_WRITES: Final = "synced writes survived"
 """The words of that guarantee's tick."""
-GUARANTEE_OF_RULE: Final = {"commit by quorum": SYNCED_WRITES}
-"""Rules of Raft that break the tick of another checker: what a leader commits is acknowledged, so a
-majority must have it on disk.
+LOSSES: Final = frozenset(
+    {"persistence", CODES["votes-and-log-survive"], CODES["acknowledged-survives"]}
+)
+"""The rules that are broken if something synced is gone."""
+GUARANTEE_OF_RULE: Final = dict.fromkeys((*LOSSES, "commit by quorum"), SYNCED_WRITES)
+"""Rules that break that tick, whichever checker reports them. What a leader commits is
+acknowledged, so a majority must have it on disk.
 """
 
 _DEEDS: Final = {

@@ -30,10 +30,10 @@ from harness.verdict import judge, results
 class Reports:
     """A checker with the one finding of the rule `name`; only ``data`` is about data."""
 
-    def __init__(self, name, event=None, **fields):
+    def __init__(self, name, event=None, rule="rule", **fields):
         self.name = name
         self.traits = Traits(promise="data" if name == "data" else "nodes")
-        self._found = finding(name, "rule", "it broke", event, **fields)
+        self._found = finding(name, rule, "it broke", event, **fields)
 
     def check(self, _run):
         return Verdict(valid=False, evidence=[dict(self._found)])
@@ -81,6 +81,17 @@ def test_a_finding_follows_only_from_what_has_reached_its_node_before(first, sec
     assert [signature.partition(":")[0] for signature in signatures_of(run)] == causes
     assert [seen.checker for seen in run.sightings] == causes
     assert run.valid is False
+
+
+@pytest.mark.parametrize(
+    ("rule", "cause"), [("persistence", "raft: persistence"), ("log matching", "errors: rule")]
+)
+def test_only_a_loss_of_synced_entries_comes_before_the_exit_that_it_follows(rule, cause):
+    """The next start shows what the disk had lost by then."""
+    failure = Stopped(node="n1", incarnation=1, at_ns=3, cause="error", exit_code=1)
+    checkers = [Reports("errors", failure), Reports("raft", step("n1", 5), rule=rule)]
+
+    assert signatures_of(judged(checkers, [failure])) == [cause]
 
 
 def test_a_node_that_lags_at_the_end_follows_from_a_failure_at_another():

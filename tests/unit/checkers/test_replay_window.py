@@ -83,7 +83,7 @@ def test_every_part_of_the_main_job_aims_that_kill_and_needs_it(world):
 @pytest.mark.parametrize("seed", [["--seed", "1"], []])
 def test_the_main_job_does_not_pass_if_its_aim_fails(seed, tmp_path, monkeypatch, capsys):
     """One seed does not, and neither do many."""
-    monkeypatch.setattr(registry, "aimed_kill", lambda _nodes, then: then)
+    monkeypatch.setattr(registry, "aimed_kill", lambda _nodes, then, **_rows: then)
     monkeypatch.setattr("commands.campaign.search.choices.MAIN_JOB_SEEDS", 1)
     monkeypatch.setattr("os.cpu_count", lambda: 1)  # a worker would not have these patches
     calm = ["--world", "sim", "--nemesis", "none", "-o", "poison=none", "--time-limit", "1"]

@@ -41,6 +41,7 @@ def bare(monkeypatch, tmp_path) -> None:
     ("words", "extra"),
     [
         ("run lifecycle", "encryption"),
+        ("run registry -o data_key=retired", "encryption"),
         ("run set --system mysql", "systems"),
         ("lint --system zookeeper", "systems"),
         ("search set --scheduler local", "distributed"),
@@ -52,6 +53,18 @@ def test_a_missing_extra_is_refused_before_the_run(bare, capsys, words, extra) -
     assert main(words.split()) == 254
     assert capsys.readouterr().err.endswith(f" 'reprise-harness[{extra}]'\n")
     assert not Path("store").exists()
+
+
+@pytest.mark.slow
+def test_without_the_cipher_the_main_job_runs_and_names_that_gap(bare, monkeypatch, capsys):
+    """It says how to get the extra."""
+    monkeypatch.setattr("commands.campaign.search.choices.MAIN_JOB_SEEDS", 2)
+
+    assert main(["run", "--world", "sim", "--time-limit", "1"]) == 0
+    printed = capsys.readouterr()
+    assert "gaps:      no data keys" in printed.out
+    assert "keys: " not in printed.out
+    assert " 'reprise-harness[encryption]'\n" in printed.err
 
 
 @pytest.mark.slow

@@ -51,6 +51,8 @@ def job(seen, tmp_path, monkeypatch, capsys):
             if callable(end):
                 end()
             options = {**scenario.options, "durability": "data"}
+            if end == "fails":  # as the job itself does for the original rules
+                options["data_key"] = "none"
             simulated = replace(scenario, world="sim", options=options, **CHANGES[end])
             summary = run_seed(simulated, store, start_time, on_begin=on_begin)
             seen.append(reprise.load("store/latest"))

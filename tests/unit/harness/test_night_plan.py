@@ -42,6 +42,16 @@ def test_the_example_is_a_quarter_of_an_hour() -> None:
     assert in_containers == [step for step in plan.steps if step.is_optional] != []
 
 
+@pytest.mark.slow
+def test_the_example_covers_the_life_of_data_keys() -> None:
+    """One search changes them under faults, and another rolls back under each age."""
+    steps = load_plan(read("nightly.toml"), ABOUT).steps
+    searched = [step.scenarios[0] for step in steps if step.kind == "search"]
+
+    assert "lifecycle" in {scenario.workload for scenario in searched}
+    assert "in-turn" in {scenario.options.get("data_key") for scenario in searched}
+
+
 def test_a_workload_gets_the_usual_size_and_the_changes() -> None:
     """What an entry does not say of its scenario is what `run` and `search` would take."""
     [step] = load_plan(entry('search = "set"\nscenario = { nodes = 3 }'), ABOUT).steps

@@ -9,7 +9,12 @@ from typing import Any, Final
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.code_places import explained
 from commands.campaign.reference.first_difference import SeededRun, describe_difference
-from commands.campaign.reference.guarantees import GUARANTEES, needed_guarantees, needed_replays
+from commands.campaign.reference.guarantees import (
+    GUARANTEES,
+    needed_guarantees,
+    needed_replays,
+    needed_under_keys,
+)
 from commands.campaign.reference.profiles import draw_profile
 from commands.campaign.reference.simulation import simulate
 from commands.campaign.reference.swarm_config import draw_configuration
@@ -69,6 +74,8 @@ class ReferenceSearching(Searching):
         run needs.
         """
         needed = needed_replays(scenario)
+        if seeds >= MANY_SEEDS:
+            needed |= needed_under_keys(scenario)
         if seeds >= MANY_SEEDS and not scenario.nemesis and not scenario.faults:
             needed |= WORKLOADS[scenario.workload].over_many
         return needed

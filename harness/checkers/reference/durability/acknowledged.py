@@ -9,6 +9,8 @@ that applied entries are in the store.
 * Is every acknowledged write and registration in the committed log, and does a quorum still have
   the committed log after each restart?
 * Do the final states show every acknowledged registration, or a later one of the same row?
+* Does the disk of a node that no longer starts have the entries that it synced
+  (`harness.checkers.reference.durability.refused_disks`)?
 * With exported ledgers: was everything synced that each crash point requires, and does every disk
   after a power loss match its ledger (`harness.checkers.reference.durability.disk_ledgers`)?
 
@@ -34,6 +36,7 @@ from harness.checkers.evidence import LastCrash, finding, prioritise_findings, u
 from harness.checkers.invariant_names import writer_name
 from harness.checkers.memberships import Members, members_at
 from harness.checkers.reference.durability.disk_ledgers import LedgerChecker
+from harness.checkers.reference.durability.refused_disks import entries_gone
 from harness.checkers.reference.durability.survived_crashes import survived_crashes
 from harness.checkers.reference.meanings import SYNCED_WRITES
 from harness.checkers.reference.raft.committed_log import (
@@ -123,6 +126,7 @@ class Durability:
                 "ledger_images_not_compared": ledgers.not_compared,
             }
         evidence = trace.evidence + ledgers.broken + lost.evidence
+        evidence += entries_gone(self.name, run)
         if evidence:
             return Verdict(valid=False, facts=facts, evidence=prioritise_findings(evidence))
         if ledgers.differences:

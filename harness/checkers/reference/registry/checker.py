@@ -35,6 +35,7 @@ from harness.checkers.reference.registry.figures import (
     EQUAL_REPLAYS,
     OLDER_REPLAYS,
     ROLLBACKS,
+    SEVERAL_GROUPS,
     ReplayCounts,
     concurrent_registrations,
     halt_facts,
@@ -127,7 +128,10 @@ class _RunCheck:
             missing = "no registration was applied by any node"
         evidence = prioritise_findings(self._evidence)
         rollback = self._run.options.get("rollback", "new-row")
-        facts = {**self._facts, **self._replays.facts, **halt_facts(halts, rollback)}
+        of_halts = halt_facts(halts, rollback, self._age_of_poisoned_key())
+        facts = {**self._facts, **self._replays.facts, **of_halts}
+        if len(self._models) > 1:
+            facts[SEVERAL_GROUPS] = 1
         return concluded(self._checker, facts, evidence, idle=missing)
 
     # -- events that only change the state of a replica ------------------------------------------
@@ -190,7 +194,9 @@ class _RunCheck:
         self._crashes.observe(event)
         replica = self._replica(event)
         poisoned = replica.poisoned_at
-        if poisoned and replica.stop_cause == "halt" and event.commit < poisoned:
+        # After a crash on its way to that halt, a replica may have halted at an earlier entry.
+        has_halted_there = replica.stop_cause == "halt" and replica.halted_at in (0, poisoned)
+        if poisoned and has_halted_there and event.commit < poisoned:
             what = (
                 f"{event.node} halted at entry {poisoned} and restarted with commit index "
                 f"{event.commit}, so it does not halt again while it starts"
@@ -217,6 +223,7 @@ class _RunCheck:
                 must_halt=event.decision == "halt"
                 and (self._is_at_poison(event) or self._has_local_cause(event, replica)),
                 is_seen_by_disk=self._disk_writes(event) is not None,
+                key_age=self._key_age(event),
             )
         if event.decision == "halt":
             self._check_halt(event, replica)
@@ -301,6 +308,11 @@ class _RunCheck:
                 f"it should have {deed(decision)} and left {row_phrase(expected.after.row)}"
             )
             self._violation("state-matches-log", what, event)
+
+    def _key_age(self, event: Applied) -> str:
+        """Return the age of the entry's data key in the store, which may be ahead of the log."""
+        index = max(event.index, self._replica(event).horizon)
+        return self._model(event.group).keys.age_of(event.dek_id, index)
 
     def _disk_writes(self, event: Applied | Halted) -> int | None:
         """Return the writes and syncs that the disk saw during an entry; None if it is unknown."""
@@ -394,6 +406,10 @@ class _RunCheck:
 
     def _poison_halts(self) -> list[Halted]:
         return [halt for halt in completed_halts(self._run.trace) if self._is_at_poison(halt)]
+
+    def _age_of_poisoned_key(self) -> str:
+        model = self._model(0)
+        return model.keys.age_of(model.halt.key[0], model.halt.index) if model.halt else ""
 
     def _tick_of_poison(self, group: int) -> Tick | None:
         poison = self._model(group).halt
@@ -523,7 +539,9 @@ class _RunCheck:
     # -- findings ----------------------------------------------------------------------------------
 
     def _writer_text(self, event: Applied) -> str:
-        return f"{writer_name(event.full_node_id)} under key {event.dek_id}"
+        age = self._key_age(event)
+        key = f"the {age} key" if age else "key"
+        return f"{writer_name(event.full_node_id)} under {key} {event.dek_id}"
 
     def _violation(
         self,

@@ -39,6 +39,14 @@ _HALT_FACTS: Final = {
 }
 """Kind of a deterministic halt -> the fact that counts the starts of replicas that it ended."""
 
+SEVERAL_GROUPS: Final = "runs_with_several_groups"
+TRIED_UNDER_KEYS: Final = ("rollbacks", "equal_replays", "older_replays")
+
+
+def under_key(tried: str, age: str) -> str:
+    """Return the fact that counts one of `TRIED_UNDER_KEYS` under data keys of one age."""
+    return f"{tried}_under_{age}_key"
+
 
 class ReplayCounts:
     """Counts the replays of a run in `facts`.
@@ -57,12 +65,19 @@ class ReplayCounts:
         self._counted: set[tuple[str, int, int]] = set()
 
     def add(
-        self, event: Applied, *, follows_halt: bool, must_halt: bool, is_seen_by_disk: bool
+        self,
+        event: Applied,
+        *,
+        follows_halt: bool,
+        must_halt: bool,
+        is_seen_by_disk: bool,
+        key_age: str = "",
     ) -> None:
         """Count a replayed entry.
 
         `follows_halt`: the replica's last process had come to a halt. `must_halt`: it rightly halts
-        at this entry, for a poison or a failure of its store.
+        at this entry, for a poison or a failure of its store. `key_age`: that of the entry's data
+        key in the replica's store, if the key exists.
         """
         entry = (event.node, event.group, event.index)
         if follows_halt and entry in self._counted:
@@ -79,10 +94,15 @@ class ReplayCounts:
         if is_registration and 0 <= event.epoch_entry <= event.epoch_row and not must_halt:
             is_equal = event.epoch_entry == event.epoch_row
             self.facts["replayed_equal_epochs" if is_equal else "replayed_older_epochs"] += 1
+            if key_age:
+                tried = "equal_replays" if is_equal else "older_replays"
+                self.facts[under_key(tried, key_age)] += 1
 
 
-def halt_facts(halts: Sequence[Halted], rollback: str) -> dict[str, Any]:
-    """Return the facts of the completed `halts` at a poison. `rollback` is the run's kind of it."""
+def halt_facts(halts: Sequence[Halted], rollback: str, key_age: str = "") -> dict[str, Any]:
+    """Return the facts of the completed `halts` at a poison. `rollback` is the run's kind of it,
+    and `key_age` that of its data key, if the key exists.
+    """
     kinds = Counter(HALT_KINDS[halt.error_class] for halt in halts)
     replicas = Counter(halt.node for halt in halts if HALT_KINDS[halt.error_class] == "rollback")
     return {
@@ -90,6 +110,7 @@ def halt_facts(halts: Sequence[Halted], rollback: str) -> dict[str, Any]:
         "rollback_replicas": len(replicas),
         "rollback_replicas_again": sum(count > 1 for count in replicas.values()),
         "rollbacks_by_kind": {rollback: 1} if replicas else {},
+        **({under_key("rollbacks", key_age): 1} if replicas and key_age else {}),
     }
 
 

@@ -19,6 +19,7 @@ from cluster.trace import Applied, EpochBegun, Event, Fault, Installed, KeysStor
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.disk_faults import is_file_damage
 from harness.checkers.evidence import LastCrash, concluded, finding, prioritise_findings
+from harness.checkers.invariant_names import CODES
 from harness.checkers.reference.raft.committed_log import GroupLog, committed_logs, kv_requests
 from harness.checkers.reference.registry.key_model import KeyModel, KeyVersion
 from harness.checkers.reference.registry.reference_model import reference_registries
@@ -58,13 +59,34 @@ class KeyLifecycle:
     """Checks the data keys, which belong to group 0 and encrypt the values of all groups."""
 
     name = "data keys"
-    traits = Traits(ticks=(Tick("no epoch of a data key was used twice", "{epochs_begun:epoch}"),))
+    traits = Traits(
+        ticks=(
+            Tick(
+                "no epoch of a data key was used twice",
+                "{epochs_begun:epoch}",
+                invariant=CODES["epochs-never-repeat"],
+            ),
+        )
+    )
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``bootstraps``, ``rotations``, ``storage_cutovers``,
         ``raft_cutovers``, ``epochs_begun``, ``key_changes_replayed``.
         """
-        return _RunCheck(self.name, run).verdict()
+        return _RunCheck(self.name, run).verdict(needs_epoch=True)
+
+
+class KeyRules:
+    """The same rules for a workload that is about something else. They get no line in a pass, so
+    a run need not encrypt anything.
+    """
+
+    name = KeyLifecycle.name
+    traits = Traits()
+
+    def check(self, run: Run) -> Verdict:
+        """See `KeyLifecycle.check`."""
+        return _RunCheck(self.name, run).verdict(needs_epoch=False)
 
 
 class _RunCheck:
@@ -88,7 +110,7 @@ class _RunCheck:
         self._facts: Counter[str] = Counter(dict.fromkeys(_FACTS, 0))
         self._facts.update(starmap(_kind_of, pairwise(self._model.versions)))
 
-    def verdict(self) -> Verdict:
+    def verdict(self, *, needs_epoch: bool) -> Verdict:
         """Read the trace, then the log and the final states."""
         for event in self._run.trace:
             self._crashes.observe(event)
@@ -118,7 +140,7 @@ class _RunCheck:
         facts = dict(self._facts)
         idle = (
             ""
-            if self._facts["epochs_begun"]
+            if self._facts["epochs_begun"] or not needs_epoch
             else "no node began an epoch, so nothing was encrypted"
         )
         return concluded(self._checker, facts, prioritise_findings(self._evidence), idle=idle)

@@ -6,6 +6,7 @@ writers' rows.
 """
 
 from bisect import bisect_right
+from typing import Final
 
 import msgspec
 
@@ -20,6 +21,9 @@ from cluster.reference.encryption.payloads import (
 from harness.checkers.reference.run_keys import is_wrapped_key
 
 KeyChange = Bootstrap | Rotation
+
+KEY_AGES: Final = ("first", "newer", "retired")
+"""A data key is active since the bootstrap, active since a rotation, or has been replaced."""
 
 
 class KeyVersion(msgspec.Struct, frozen=True):
@@ -48,6 +52,18 @@ class KeyModel:
     def at(self, index: int) -> KeyVersion:
         """Return the state after all entries up to `index`."""
         return self.versions[bisect_right(self.versions, index, key=lambda one: one.index) - 1]
+
+    def age_of(self, key_id: int, index: int) -> str:
+        """Return which of `KEY_AGES` a key has after entry `index`; ``""`` if it does not exist."""
+        first, newer, retired = KEY_AGES
+        was_active = [
+            key_id in (one.storage, one.raft) for one in self.versions[1:] if one.index <= index
+        ]
+        if not any(was_active):
+            return ""
+        if not was_active[-1]:
+            return retired
+        return first if was_active[0] else newer
 
     def decide(self, change: KeyChange) -> str:
         """Return ``keys`` (it takes effect), ``noop`` (it did before) or ``rejected``."""
