@@ -9,6 +9,10 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 LONG_S = 10.0
+LAST_RESORTS: list[Callable[[], None]] = []
+"""How this process exits if Ctrl-C cannot end a wait, as one in a library in C. A program that has
+only imported Reprise has none.
+"""
 _is_simulated = threading.Event()
 _is_quiet = ContextVar("is_quiet", default=False)
 
@@ -33,6 +37,11 @@ def quiet_waits() -> Iterator[None]:
         _is_quiet.reset(token)
 
 
+def say_waiting(what: str) -> None:
+    """Say that the wait for `what` has lasted `LONG_S`."""
+    sys.stderr.write(f"reprise: after {LONG_S:g} s, still waiting for {what}\n")
+
+
 @contextmanager
 def named_wait(what: str | Callable[[], str]) -> Iterator[None]:
     """Say `what` the block waits for if it lasts `LONG_S`. The text is not masked."""
@@ -41,8 +50,7 @@ def named_wait(what: str | Callable[[], str]) -> Iterator[None]:
         return
 
     def say() -> None:
-        text = what if isinstance(what, str) else what()
-        sys.stderr.write(f"reprise: after {LONG_S:g} s, still waiting for {text}\n")
+        say_waiting(what if isinstance(what, str) else what())
 
     timer = threading.Timer(LONG_S, say)
     timer.daemon = True

@@ -417,6 +417,9 @@ NAMES: Final = {
     "cluster.worlds.system.world:PREPARE_TIMEOUT_S": (
         "cluster.worlds.system.preparation:PREPARE_TIMEOUT_S"
     ),
+    "cluster.worlds.disks.mounted.power_disk:FILE_SYSTEM": (
+        "cluster.worlds.disks.mounted.mount_table:FILE_SYSTEM"
+    ),
     "cluster.worlds.system.world:RESTART_DELAY_S": (
         "cluster.worlds.system.processes:RESTART_DELAY_S"
     ),

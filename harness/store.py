@@ -20,6 +20,7 @@ import unicodedata
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from glob import iglob
+from itertools import chain
 from pathlib import Path
 from typing import Any, BinaryIO, Literal
 
@@ -27,6 +28,7 @@ import msgspec
 
 from cluster.decoding import prepared
 from cluster.trace import Event
+from cluster.worlds.file_tree import entries_below, is_folder
 from cluster.worlds.linux.portable_files import make_portable
 from cluster.worlds.linux.sparse_files import dig_holes
 from cluster.worlds.log_cutting import cut_logs
@@ -334,10 +336,10 @@ def _remove_tree(folder: Path) -> None:
     try:
         shutil.rmtree(folder)
     except OSError:
-        if folder.is_symlink() or not folder.is_dir():
+        if not is_folder(folder):
             return
-        for path in [folder, *folder.rglob("*")]:
-            if path.is_dir() and not path.is_symlink():
+        for path in chain([folder], (path for path, _ in entries_below(folder))):
+            if is_folder(path):
                 with suppress(OSError):
                     path.chmod(0o700)
         shutil.rmtree(folder, ignore_errors=True)

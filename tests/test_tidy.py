@@ -57,6 +57,9 @@ EDGES = {
     "cluster/worlds/disks/crash_images/image_files.py": "real files",
     "cluster/worlds/disks/recording/": "traces a real program on real files",
     "cluster/worlds/disks/directory_tree.py": "real files",
+    "cluster/worlds/file_tree.py": "real files",
+    "cluster/worlds/linux/watchdog.py": "a thread that measures real time, and signals",
+    "cluster/worlds/linux/waits.py": "waits for real programs and locks",
     "cluster/worlds/linux/guard.py": "starts a process",
     "cluster/worlds/linux/limits.py": "limits of real processes and disks",
     "cluster/worlds/linux/linux_calls.py": "system calls",
@@ -86,6 +89,8 @@ EDGES = {
     "cluster/worlds/disks/mounted/crash_gate.py": (
         "holds a thread of FUSE until the harness releases it"
     ),
+    "cluster/worlds/disks/mounted/daemon_watch.py": "asks a real daemon whether it answers",
+    "cluster/worlds/disks/mounted/mount_table.py": "real mounts",
     "cluster/worlds/disks/mounted/held_caller.py": "traces a real thread for a real time",
     "cluster/worlds/disks/mounted/libfuse.py": "a variable chooses the library",
     "cluster/worlds/disks/mounted/operations.py": "what FUSE calls",

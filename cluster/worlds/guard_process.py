@@ -6,7 +6,8 @@ import sys
 import time
 from contextlib import closing
 
-from cluster.worlds.disks.mounted.power_disk import remove_stale, unmount_stale
+from cluster.worlds.disks.mounted.mount_table import unmount_stale
+from cluster.worlds.disks.mounted.power_disk import remove_stale
 from cluster.worlds.linux.cleanup import end_leftovers, runtime_directory
 from cluster.worlds.linux.guard import CONTAINERS
 from cluster.worlds.linux.repair_journal import changes_directory, repair
@@ -20,8 +21,8 @@ def main() -> None:
     sys.stdin.buffer.read()
     time.sleep(_SETTLE_S)
     end_leftovers(runtime_directory())
-    repair(changes_directory())
     unmount_stale()
+    repair(changes_directory())
     remove_stale()
     if CONTAINERS in sys.argv:
         _remove_containers()  # last: it fails where the daemon cannot be reached

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from contextlib import suppress
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 import msgspec
 
 from cluster.decoding import prepared
+from cluster.worlds.file_tree import files_below
 from cluster.worlds.log_times import LOG, TIMES, LogTimes
 
 FIRST_BYTES, LAST_BYTES = 1 << 18, 3 << 18
@@ -21,11 +23,11 @@ _LOGS = ("*.log", "*.log.*", "*.out", "*.err", "log", "log.txt")
 
 def cut_logs(run: Path) -> None:
     """Cut the logs in the folder of a run whose disks were removed."""
-    for pattern in _LOGS:
-        for log in [*run.glob(pattern), *run.glob(f"nodes/*/**/{pattern}")]:
+    beside = [path for path in run.glob("*") if not path.is_symlink() and path.is_file()]
+    for log in [*beside, *(path for path, _ in files_below(run / "nodes"))]:
+        if any(fnmatchcase(log.name, pattern) for pattern in _LOGS):
             with suppress(PermissionError):  # a file of the user as whom the program ran
-                if not log.is_symlink() and log.is_file():
-                    _cut(log)
+                _cut(log)
 
 
 def _cut(log: Path) -> None:

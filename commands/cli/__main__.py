@@ -63,9 +63,10 @@ try:
 
     if not __package__:
         sys.path.append(str(Path(__file__).resolve().parents[2]))
+    from cluster.long_waits import LAST_RESORTS
     from commands.cli import main as run_command_line
     from commands.cli.client_watch import allow_watching
-    from commands.cli.ending import exit_in_time
+    from commands.cli.ending import exit_at_once, exit_in_time
 except KeyboardInterrupt:
     # `main`, which would print "interrupted", is not imported yet.
     sys.exit(130)
@@ -77,6 +78,7 @@ except ImportError as error:
     sys.exit(254)
 
 allow_watching()
+LAST_RESORTS.append(exit_at_once)
 
 
 def main() -> int:

@@ -1,4 +1,4 @@
-"""Let the process of an interrupted command exit, whatever threads are left in it."""
+"""Let the process of an interrupted command exit, whatever its threads are doing."""
 
 from __future__ import annotations
 
@@ -10,6 +10,17 @@ from contextlib import suppress
 from commands.cli.exit_codes import Exit
 
 _EXIT_S = 1.5
+
+
+def exit_at_once() -> None:
+    """Exit, although the main thread is stuck. Nodes and disks end with this process."""
+    with suppress(OSError):
+        os.write(
+            2,
+            b"reprise: interrupted; a call of the system or its client does not return; "
+            b"a guard process or the next run removes what is left\n",
+        )
+    os._exit(Exit.INTERRUPTED)
 
 
 def exit_in_time(code: int) -> int:

@@ -23,6 +23,7 @@ from commands.campaign.explore.cluster_crashes import explore_cluster
 from commands.campaign.explore.operation_crashes import Bounds, OperationCrashes, explore_system
 from commands.campaign.explore.single_node import WRITES
 from commands.campaign.project.systems import load_system, name_of, with_options
+from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.isolation import ensure_isolation
 from commands.campaign.run.progress import Progress
 from commands.campaign.run.store_check import check_store
@@ -76,8 +77,9 @@ def explore_one_system(
     ensure_isolation()
     folder = store.absolute() / folder_name(f"explore-{name_of(kind)}") / start_time_now()
     bounds = Bounds(power=power, only=only, crashes_max=crashes_max, budget_s=budget_s or math.inf)
+    run = RunFolder(folder)
     try:
-        with world_errors(), progress("crashing", 0, quiet=quiet) as bar:
+        with keeping_evidence(run), world_errors(), progress("crashing", 0, quiet=quiet) as bar:
             found = explore_system(
                 system,
                 folder,
@@ -88,8 +90,8 @@ def explore_one_system(
                 progress=_counting(bar),
             )
     except BaseException:
-        if not any(folder.glob("findings/*/data")):
-            Store(store).remove(RunFolder(folder))
+        if not (run.is_evidence or any(folder.glob("findings/*/data"))):
+            Store(store).remove(run)
         raise
     page = _page_of(found, name_of(kind), rule)
     (folder / "report.html").write_text(render_crash_page(page), encoding="utf-8")

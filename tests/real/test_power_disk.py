@@ -24,7 +24,8 @@ from power_lab import mounted_disk, sync_directory
 
 from cluster.worlds.disks.mounted import power_disk
 from cluster.worlds.disks.mounted.device import DeviceFault
-from cluster.worlds.disks.mounted.power_disk import FILE_SYSTEM, PowerDisk
+from cluster.worlds.disks.mounted.mount_table import FILE_SYSTEM, MountedDisk, unmount
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.world import DiskCrash
 
@@ -650,8 +651,8 @@ def test_a_machine_without_fuse_is_told_what_to_install(tmp_path, monkeypatch):
 
 def test_a_mount_that_another_harness_has_removed_is_no_error(tmp_path: Path) -> None:
     """Several starts at the same time find the same mount of a killed daemon."""
-    power_disk._unmount(str(tmp_path))
-    power_disk._unmount(str(tmp_path / "gone"))
+    unmount(MountedDisk(str(tmp_path), "none", 1, 1))
+    unmount(MountedDisk(str(tmp_path / "gone"), "none", 1, 1))
 
 
 LATE_DISK = """import sys

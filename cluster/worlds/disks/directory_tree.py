@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import os
 import shutil
+import stat
 from pathlib import Path
 from urllib.parse import quote
 
 from cluster.power_loss import UNDO_DIRECTORY
+from cluster.worlds.file_tree import entries_below, files_below, is_folder
 from cluster.worlds.images.node_files import FILLED
 from cluster.worlds.linux.sparse_files import copy_file
 
@@ -35,9 +37,9 @@ class DirectoryTree:
         filled = self._root / FILLED
         since_ns = filled.stat().st_mtime_ns if filled.exists() else -1
         return {
-            path.relative_to(self._root).as_posix(): path.stat().st_size
-            for path in sorted(self._root.rglob("*"))
-            if path.is_file() and not path.is_symlink() and path.stat().st_mtime_ns > since_ns
+            path.relative_to(self._root).as_posix(): status.st_size
+            for path, status in files_below(self._root)
+            if status.st_mtime_ns > since_ns
         }
 
     def flip(self, path: str, offset: int, bit: int) -> None:
@@ -62,6 +64,9 @@ class DirectoryTree:
 
     def restore(self, path: str) -> None:
         shutil.rmtree(self._root / UNDO_DIRECTORY, ignore_errors=True)
+        for above in reversed(Path(path).parents[:-1]):
+            if (self._root / above).is_symlink():  # it was a folder when the copy was made
+                (self._root / above).unlink()
         self.remove(path)
         (self._root / path).parent.mkdir(parents=True, exist_ok=True)
         _copy(self._copy_of(path), self._root / path)
@@ -70,7 +75,7 @@ class DirectoryTree:
     def remove(self, path: str) -> None:
         """See `DamageTarget`. Of a directory only the content is removed."""
         target = self._root / path
-        if target.is_dir():
+        if is_folder(target):
             for child in target.iterdir():
                 _remove(child)
         else:
@@ -104,7 +109,7 @@ def _move_children(source: Path, target: Path) -> None:
 
 
 def _remove(path: Path) -> None:
-    if path.is_dir() and not path.is_symlink():
+    if is_folder(path):
         shutil.rmtree(path)
     else:
         path.unlink(missing_ok=True)
@@ -112,11 +117,12 @@ def _remove(path: Path) -> None:
 
 def _copy(source: Path, target: Path) -> None:
     """Copy a file or directory with its owners and modes; overwrite what is at `target`."""
-    if source.is_dir():
+    if is_folder(source):
         shutil.copytree(source, target, symlinks=True, dirs_exist_ok=True, copy_function=_copy_file)
         _copy_owner(source, target)
-        for directory in (path for path in source.rglob("*") if path.is_dir()):
-            _copy_owner(directory, target / directory.relative_to(source))
+        for path, status in entries_below(source):
+            if not stat.S_ISREG(status.st_mode):
+                _copy_owner(path, target / path.relative_to(source))
     else:
         _copy_file(str(source), str(target))
 
@@ -137,8 +143,8 @@ def _copy_owner(source: Path, target: Path) -> None:
 
 def _sync_below(root: Path) -> None:
     """Fsync all files and directories below `root`."""
-    for path in [root, *root.rglob("*")]:
-        if path.is_symlink() or not (path.is_dir() or path.is_file()):
+    for path, status in [(root, root.stat()), *entries_below(root)]:
+        if not (stat.S_ISDIR(status.st_mode) or stat.S_ISREG(status.st_mode)):
             continue
         descriptor = os.open(path, os.O_RDONLY)
         try:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from zlib import crc32
@@ -22,6 +22,7 @@ from cluster.worlds.disks.file_roles import (
     is_named_as_data,
     is_named_as_no_data,
 )
+from cluster.worlds.file_tree import files_below
 
 _OUTPUTS = ("node.log", "assertions.jsonl")
 OURS = (*_OUTPUTS, "data", "disk", "kept", "node.times", "command.txt", "version.txt")
@@ -42,18 +43,18 @@ class WrittenFiles:
 
     def begin(self, pids: Iterable[int]) -> None:
         """Note the files as they are. `pids` are the processes of the node."""
-        beside = [*_below(self._folder, OURS), *self._open_outside(pids)]
-        self._before = {_version(status) for _, status in _below(self._disk)}
+        beside = [*files_below(self._folder, OURS), *self._open_outside(pids)]
+        self._before = {_version(status) for _, status in files_below(self._disk)}
         self._before |= {_content(path, status) for path, status in beside}
 
     def since_begin(self, pids: Iterable[int]) -> Written:
         """Return what has changed."""
-        on_disk = {path: status for path, status in _below(self._disk) if status.st_size}
+        on_disk = {path: status for path, status in files_below(self._disk) if status.st_size}
         names = {path: legible(str(path.relative_to(self._disk))) for path in on_disk}
         data = [status for path, status in on_disk.items() if not _is_diagnostic(path, path.name)]
         beside = {
             status.st_ino: (f"{{folder}}/{path.relative_to(self._folder)}", path, status)
-            for path, status in _below(self._folder, OURS)
+            for path, status in files_below(self._folder, OURS)
         }
         opened = set()
         for link, status in self._open_outside(pids):
@@ -107,20 +108,6 @@ def _content(path: Path, status: os.stat_result) -> tuple[int, ...]:
     with suppress(OSError), path.open("rb") as file:
         return status.st_size, crc32(file.read(_COMPARED_BYTES))
     return (status.st_size,)
-
-
-def _below(folder: Path, without: Collection[str] = ()) -> Iterator[tuple[Path, os.stat_result]]:
-    """Yield the regular files below `folder`, but for its entries `without`."""
-    paths = []
-    with suppress(OSError):
-        paths = [path for path in folder.iterdir() if path.name not in without]
-    for path in paths:
-        with suppress(OSError):
-            status = path.lstat()
-            if stat.S_ISDIR(status.st_mode):
-                yield from _below(path)
-            elif stat.S_ISREG(status.st_mode):
-                yield path, status
 
 
 def _is_diagnostic(path: Path, name: str) -> bool:

@@ -28,6 +28,7 @@ from cluster.user_cache import cache_folder
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.installed import installed_parts
 from cluster.worlds.linux.archives import unpack
+from cluster.worlds.linux.waits import lock_within
 
 BYTES_MAX = 10_000_000_000
 """Above this size the images go that were not used for the longest time."""
@@ -65,7 +66,7 @@ def _image(image_id: str) -> Image:
     if folder not in _in_use:
         cache.mkdir(mode=0o700, parents=True, exist_ok=True)
         with (cache / "lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+            lock_within(IMAGE_S, f"the images in {cache}", lock)
             _remove_unfinished(cache)
             if not folder.exists():
                 _export(image_id, folder)

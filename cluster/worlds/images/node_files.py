@@ -24,6 +24,7 @@ from cluster.systems.compose.deployment import Container, Mount, hosts_file
 from cluster.systems.compose.host_files import is_stored
 from cluster.worlds.assertion_writes import MOUNTED_FILE
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.file_tree import entries_below, files_below
 from cluster.worlds.images.cache import Image
 from cluster.worlds.images.resolver import RESOLV_CONF
 from cluster.worlds.linux.entering import below, without_links
@@ -122,9 +123,9 @@ class NodeFiles:
     def _written_beside(self) -> set[tuple[str, bytes]]:
         """Return paths with a hash of their content: a write to mapped memory changes no time."""
         layer, found = f"{self._beside}/changed", set()
-        for path in (Path(folder, name) for folder, _, names in os.walk(layer) for name in names):
+        for path, _ in files_below(layer):
             with suppress(FileNotFoundError, PermissionError):  # the node may be running
-                if stat.S_ISREG(path.lstat().st_mode) and path.parent.name != "__pycache__":
+                if path.parent.name != "__pycache__":
                     with path.open("rb") as file:
                         content = file_digest(file, "sha256").digest()
                     found.add((str(path).removeprefix(layer), content))
@@ -228,19 +229,17 @@ def remove_unchanged(disk: str) -> None:
     """Remove the files that are as they were when `disk` was filled."""
     with suppress(FileNotFoundError):  # it was never filled, or wiped
         filled_ns = os.lstat(f"{disk}/{FILLED}").st_ctime_ns
-        for folder, folders, files in os.walk(disk, topdown=False):
-            for path in (f"{folder}/{name}" for name in (*files, *folders)):
-                found = os.lstat(path)
-                if stat.S_ISDIR(found.st_mode):
-                    if not os.listdir(path):
-                        os.rmdir(path)
-                elif found.st_ctime_ns <= filled_ns:
-                    os.unlink(path)
+        for path, found in reversed([*entries_below(disk)]):
+            if stat.S_ISDIR(found.st_mode):
+                if not os.listdir(path):
+                    os.rmdir(path)
+            elif found.st_ctime_ns <= filled_ns:
+                os.unlink(path)
 
 
 def _remove_copies(source: str, place: str) -> None:
     """Files of the host may be private, and ``chown -R`` in an entrypoint makes them look new."""
-    inside = [f"{folder}/{name}" for folder, _, names in os.walk(place) for name in names]
+    inside = [str(path) for path, _ in files_below(place)]
     for copy in (place, *inside):
         with suppress(OSError):  # the host has no such file
             if filecmp.cmp(source + copy.removeprefix(place), copy, shallow=False):

@@ -103,12 +103,17 @@ def start_ticks(pid: int) -> int:
 
     A zombie does not run.
     """
+    fields = status_of(pid)
+    return 0 if not fields or fields[0] in "ZX" else int(fields[19])
+
+
+def status_of(pid: int) -> list[str]:
+    """Return the fields of ``/proc/PID/stat`` from the state on; none if there is no such file."""
     try:
         status = Path(f"/proc/{pid}/stat").read_text(errors="replace")  # with the program's name
     except (FileNotFoundError, ProcessLookupError):
-        return 0
-    fields = status.rpartition(")")[2].split()
-    return 0 if fields[0] in "ZX" else int(fields[19])
+        return []
+    return status.rpartition(")")[2].split()
 
 
 class ProcessList:

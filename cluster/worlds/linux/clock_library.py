@@ -12,12 +12,13 @@ import os
 import platform
 import shutil
 import struct
-import subprocess
 import time
 from hashlib import blake2b
 from pathlib import Path
 
 from cluster.worlds.errors import WorldUnavailable
+from cluster.worlds.linux.machine_speed import slowness
+from cluster.worlds.linux.waits import TOOL_S, run_within
 
 SOURCE = Path(__file__).with_suffix(".c")
 _COMPILERS = ("cc", "gcc", "clang")
@@ -45,7 +46,9 @@ def built_library(cache: Path) -> Path:
         )
     cache.mkdir(parents=True, exist_ok=True)
     unfinished = library.with_suffix(f".{os.getpid()}")
-    done = subprocess.run(
+    done = run_within(
+        TOOL_S * slowness(),
+        "the compiler of the library for clocks",
         [
             compiler,
             "-O2",
@@ -58,9 +61,6 @@ def built_library(cache: Path) -> Path:
             "-ldl",
             "-lpthread",
         ],
-        capture_output=True,
-        text=True,
-        check=False,
     )
     if done.returncode != 0:
         error = " ".join(done.stderr.strip().splitlines()[:1])

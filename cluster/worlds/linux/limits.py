@@ -12,6 +12,7 @@ from pathlib import Path
 
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
+from cluster.worlds.linux.waits import TOOL_S, run_within
 from cluster.worlds.world import Limits
 
 _PERIOD_US = 100_000
@@ -52,11 +53,12 @@ def _limit_as_owner(pid: int, soft: int, hard: int) -> None:
     """Set the limit with prlimit(1) as the owner of the process; needs root."""
     owner = Path(f"/proc/{pid}").stat()
     words = [str(limit) if limit >= 0 else "unlimited" for limit in (soft, hard)]
-    subprocess.run(
+    run_within(
+        TOOL_S,
+        "prlimit",
         ["prlimit", "--pid", str(pid), f"--nofile={':'.join(words)}"],
         user=owner.st_uid,
         group=owner.st_gid,
-        capture_output=True,
         check=True,
     )
 

@@ -22,6 +22,7 @@ from cluster.decoding import prepared
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.cleanup import runtime_directory, start_ticks
 from cluster.worlds.linux.programs import LocalRunner, missing_programs, works_apart
+from cluster.worlds.linux.waits import TOOL_S, lock_within
 
 ROOT_QDISC = "7e57:"
 """The handle of every root queue that we add to a device; queues with other handles are
@@ -125,7 +126,7 @@ def _repairing(directory: Path) -> Iterator[None]:
     """Lock the journals in `directory`: runs that start together must not undo a change twice."""
     descriptor = os.open(directory, os.O_RDONLY)
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        lock_within(TOOL_S, f"the journals in {directory}", descriptor)
         yield
     finally:
         fcntl.flock(descriptor, fcntl.LOCK_UN)  # a fork may have a copy of the descriptor

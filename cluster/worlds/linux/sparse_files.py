@@ -15,6 +15,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from cluster.worlds.file_tree import entries_below, files_below
+
 _BLOCK_BYTES = 1 << 16
 _ZEROS = bytes(_BLOCK_BYTES)
 _LARGE_BYTES = 1 << 20
@@ -59,9 +61,8 @@ def pack(directory: Path, packed: Path) -> None:
     as holes.
     """
     with tarfile.open(packed, "w:gz", compresslevel=1, format=tarfile.PAX_FORMAT) as tar:
-        for path in [directory, *sorted(directory.rglob("*"))]:
+        for path, found in [(directory, directory.lstat()), *entries_below(directory)]:
             name = str(path.relative_to(directory))
-            found = path.lstat()
             if not stat.S_ISREG(found.st_mode) or found.st_size < _LARGE_BYTES:
                 tar.add(path, name, recursive=False)
             elif (entry := tar.gettarinfo(path, name)).islnk():
@@ -88,9 +89,8 @@ def _add_sparse(tar: tarfile.TarFile, entry: tarfile.TarInfo, path: Path, scratc
 
 def dig_holes(directory: Path) -> None:
     """Free the space of zeros in the large files below `directory`, where that is possible."""
-    for path in directory.rglob("*"):
-        found = path.lstat()
-        if stat.S_ISREG(found.st_mode) and found.st_size >= _LARGE_BYTES:
+    for path, found in files_below(directory):
+        if found.st_size >= _LARGE_BYTES:
             with suppress(OSError):
                 _dig(path, found)
 

@@ -5,13 +5,16 @@ KeyboardInterrupt is raised in the middle of other code only when that has used 
 
 from __future__ import annotations
 
+import os
 import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from math import inf
 from typing import Any
+
+from cluster.long_waits import is_simulated
 
 _REPEAT_S = 0.2
 """How often the signal is sent again, which is the only way to end a blocking call."""
@@ -28,11 +31,30 @@ class Interrupts:
         self._limit_s = inf
         self._over = threading.Event()
         self._repeater: threading.Thread | None = None
+        self._numbers: list[int] = []
+        """The signals that are handled here."""
+        self._arrivals = -1
+        """A pipe that gets the number of each signal, before Python calls its handler."""
+        self._has_arrived = False
 
     @property
     def came(self) -> bool:
         """Whether the run was interrupted."""
         return self.at_s < inf
+
+    def has_arrived(self) -> bool:
+        """In another thread: return whether a signal came, even if the main thread is stuck.
+
+        Python calls handlers only in that thread. While it waits for a stuck disk, the kernel even
+        keeps the signal for it, until another thread unblocks that.
+        """
+        if self._arrivals >= 0 and not self._has_arrived:
+            before = signal.pthread_sigmask(signal.SIG_BLOCK, self._numbers)
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
+            with suppress(OSError):  # the pipe is empty
+                if any(number in self._numbers for number in os.read(self._arrivals, 4096)):
+                    self._has_arrived = True
+        return self._has_arrived or self.came
 
     @contextmanager
     def noted(self) -> Iterator[None]:
@@ -43,8 +65,12 @@ class Interrupts:
             for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
             if is_main and acts_like_ctrl_c(signal.getsignal(number))
         }
+        self._numbers = [*before]
         try:
-            yield
+            with ExitStack() as undo:
+                if before and not is_simulated():
+                    self._note_arrivals(undo)
+                yield
         finally:
             self._limit_s = inf
             self._over.set()
@@ -61,6 +87,15 @@ class Interrupts:
             yield
         finally:
             self._limit_s = before_s
+
+    def _note_arrivals(self, undo: ExitStack) -> None:
+        self._arrivals, writing = os.pipe()
+        for end in (self._arrivals, writing):
+            undo.callback(os.close, end)
+            os.set_blocking(end, False)
+        undo.callback(setattr, self, "_arrivals", -1)
+        before = signal.set_wakeup_fd(writing, warn_on_full_buffer=False)
+        undo.callback(signal.set_wakeup_fd, before)
 
     def _is_late(self) -> bool:
         return time.monotonic() >= self.at_s + self._limit_s

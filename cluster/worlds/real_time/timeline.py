@@ -13,6 +13,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar
 
 from cluster.worlds.linux.guard import guard_until_exit
+from cluster.worlds.linux.watchdog import Watchdog
 from cluster.worlds.real_time.event_loop import RunLoop
 from cluster.worlds.real_time.interrupts import Interrupts
 
@@ -23,6 +24,8 @@ UNDO_S, BLOCKED_S, TASKS_S, THREADS_S, CLEANUP_S = 3.0, 4.0, 5.0, 7.0, 12.0
 loop gets KeyboardInterrupt, coroutines are abandoned, the world is closed although threads still
 work on it, and the cleanup is left to a guard.
 """
+LAST_RESORT_S = 1.0
+"""So long after `CLEANUP_S` a command exits, although its run has not ended."""
 UNHURRIED = 5
 """Without Ctrl-C, coroutines and threads get so many times as long from the end of the run."""
 HOOKS_S = 2.0
@@ -109,18 +112,25 @@ class WallTimeline:
         Several exceptions (of a spawned coroutine, and of `main` during its cleanup) are raised as
         a group. Ctrl-C cancels `main`, whose ``finally`` blocks run, and raises KeyboardInterrupt
         within `CLEANUP_S`. In every case unfinished coroutines are cancelled, and the world is
-        closed.
+        closed. If the `Watchdog` has given the run up, only its cause is raised.
         """
         self._loop = loop = self._new_loop()
         self._interrupts, self._ended_s = Interrupts(self._wake), None
-        with self._interrupts.noted():
-            try:
-                self._run_tasks(loop, main)
-            finally:
-                left = self._clean_up(loop)
+        watchdog = Watchdog(self.fail, self._interrupts.has_arrived)
+        watching = watchdog.watching(CLEANUP_S + LAST_RESORT_S, self._start_guard)
+        try:
+            with self._interrupts.noted(), watching:
+                try:
+                    self._run_tasks(loop, main)
+                finally:
+                    left = self._clean_up(loop)
+        except Exception as error:
+            if watchdog.cause is None:
+                raise
+            raise watchdog.cause from error
         if self._interrupts.came:
             raise KeyboardInterrupt(left) from next(iter(self._errors), None)
-        _raise_all(self._errors)
+        _raise_all([watchdog.cause] if watchdog.cause else self._errors)
 
     def fail(self, error: Exception) -> None:
         """End `run` with `error`, unless it is ending with another."""
@@ -208,9 +218,12 @@ class WallTimeline:
                 raise
             if isinstance(error, Exception):
                 problem = f"failed ({error})"
+        self._start_guard()
+        return f"the cleanup {problem}; a guard process or the next run removes what is left"
+
+    def _start_guard(self) -> None:
         if self.name != "sim":  # a simulation ends with all that is in it
             guard_until_exit(containers=self.name == "docker")
-        return f"the cleanup {problem}; a guard process or the next run removes what is left"
 
     def _end_of(self, limit_s: float) -> float:
         """Return when (`time.monotonic`) one of the limits above is reached."""

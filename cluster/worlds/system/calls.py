@@ -27,6 +27,8 @@ class CallThread:
         self._calls: SimpleQueue[tuple[asyncio.Future[Any], Callable[[], Any]] | None]
         self._calls = SimpleQueue()
         self._thread: Thread | None = None
+        self.turn = asyncio.Lock()
+        """For callers whose time limit must begin only with their call."""
 
     def run(self, function: Callable[[], Any]) -> asyncio.Future[Any]:
         """Return a future for the result of `function`."""

@@ -22,6 +22,7 @@ from cluster.systems.system import Fail, Missing, Node, Service, System
 from cluster.systems.user_code import is_user_code
 from cluster.worlds.system.calls import CallThread, ProcessExit, call
 from cluster.worlds.system.client_programs import open_client
+from cluster.worlds.system.hooks import watched
 
 _DEFECTS = (AttributeError, ImportError, NameError, NotImplementedError, TypeError)
 """Exceptions that say that the client is wrong, if its own code raised them."""
@@ -67,10 +68,11 @@ class SystemConnection:
         seconds = timeout_ns / 1e9
         if self._client is None:
             try:
-                async with asyncio.timeout(seconds):
-                    self._client = await open_client(
-                        self._thread, self._system, self._node, self._service
-                    )
+                with watched(self._system, f"client of {self.node}", seconds):
+                    async with asyncio.timeout(seconds):
+                        self._client = await open_client(
+                            self._thread, self._system, self._node, self._service
+                        )
             except Exception as error:  # noqa: BLE001 - a user's client may raise anything
                 self._raise_defect(error)
                 self._forget()
@@ -80,8 +82,9 @@ class SystemConnection:
             arguments = _spread(function, arguments)
         began_ns = time.monotonic_ns()
         try:
-            async with asyncio.timeout(seconds):
-                value = await call(self._thread, function, *arguments)
+            with watched(self._system, f"the client's {method} at {self.node}", seconds):
+                async with asyncio.timeout(seconds):
+                    value = await call(self._thread, function, *arguments)
             self._succeeded(began_ns)
             if self.checks_types:
                 check_result(self._client, method, arguments, value)
@@ -119,7 +122,8 @@ class SystemConnection:
             thread.close()
         elif inspect.iscoroutinefunction(close):
             thread.close()
-            _closing.add(task := asyncio.get_running_loop().create_task(_close(close)))
+            task = asyncio.get_running_loop().create_task(_close(self._system, close))
+            _closing.add(task)
             task.add_done_callback(_closing.discard)
         else:
             # In a thread of its own: the client's thread may be waiting for a reply.
@@ -164,8 +168,8 @@ def _spread(function: Callable[..., Any], arguments: Sequence[Any]) -> Sequence[
     return arguments
 
 
-async def _close(close: Any) -> None:
-    with suppress(Exception):
+async def _close(system: System, close: Any) -> None:
+    with suppress(Exception), watched(system, "the client's close"):
         async with asyncio.timeout(1):
             await close()
 

@@ -19,6 +19,7 @@ from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.log_excerpt import quoted_log
 from cluster.worlds.platforms import CONTROL_INSTEAD
 from cluster.worlds.system import readiness
+from cluster.worlds.system.hooks import start_timeout_s
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.processes import RESTART_DELAY_S
 
@@ -35,7 +36,7 @@ _ONE_USER = (
 
 def first_start_s(system: System) -> float:
     """Return how long each wait of the first start may take."""
-    return readiness.start_timeout_s(system, FIRST_START_S)
+    return start_timeout_s(system, FIRST_START_S)
 
 
 class FirstStart:
@@ -161,7 +162,8 @@ async def _why_closed(slot: NodeSlot) -> str:
     if not slot.node.port:
         return ""
     try:
-        _, writer = await asyncio.open_connection(slot.node.address, slot.node.port)
+        async with asyncio.timeout(readiness.READY_TIMEOUT_S * slowness()):
+            _, writer = await asyncio.open_connection(slot.node.address, slot.node.port)
     except OSError:
         return f"its port {slot.node.port} is closed"
     writer.close()

@@ -8,9 +8,11 @@ import asyncio
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 
+from cluster.long_waits import named_wait
 from cluster.systems.services import tells_leader
+from cluster.systems.system import System
 from cluster.trace import RoleChanged
-from cluster.worlds.system.calls import CallThread, call
+from cluster.worlds.system.hooks import HookTimeout, ask_hook
 from cluster.worlds.system.node import NodeSlot, role_of
 
 _TIMEOUT_S = 0.5
@@ -27,8 +29,11 @@ def names_of(answer: object) -> list[str]:
 class Leadership:
     """Asks a service for its leader, and records changes."""
 
-    def __init__(self, slots: Sequence[NodeSlot], record: Callable[[RoleChanged], None]) -> None:
+    def __init__(
+        self, system: System, slots: Sequence[NodeSlot], record: Callable[[RoleChanged], None]
+    ) -> None:
         """`slots` are the nodes of the service."""
+        self._system = system
         self._service = slots[0].service
         self._slots = {slot.node.name: slot for slot in slots}
         self._record = record
@@ -36,6 +41,8 @@ class Leadership:
         """The nodes that led last, with their incarnations."""
         self._newest: list[str] = []
         self._ended = False
+        self._timeout = ""
+        """The error of a question that has timed out, unless a later one was answered."""
 
     async def leaders(self, among: Collection[str] | None = None) -> list[str]:
         """Return the nodes, of all or of those `among` these, that say that they lead.
@@ -45,23 +52,25 @@ class Leadership:
         asked = self._slots if among is None else among
         names = sorted(asked, key=lambda name: name not in self._newest)
         nodes = [self._slots[name].node for name in names if self._slots[name].running]
-        thread = CallThread()
         try:
-            async with asyncio.timeout(_TIMEOUT_S):
-                named = names_of(await call(thread, self._service.leader, nodes))
+            answer = await ask_hook(self._system, _TIMEOUT_S, "leader", self._service.leader, nodes)
+            named = names_of(answer)
+        except HookTimeout as late:
+            self._timeout = f" ({late})"
+            return []
         except Exception:  # noqa: BLE001 - during faults nobody may know the leader
             return []
-        finally:
-            thread.close()
+        self._timeout = ""
         return [name for name in named if name in asked]
 
     async def await_first(self, limit_s: float) -> None:
         """Wait for a leader, if the service tells who leads."""
         end_s = time.monotonic() + limit_s
-        while tells_leader(type(self._service)) and time.monotonic() < end_s:
-            if await self.leaders():
-                return
-            await asyncio.sleep(_INTERVAL_S / 10)
+        with named_wait(lambda: f"the first leader{self._timeout}"):
+            while tells_leader(type(self._service)) and time.monotonic() < end_s:
+                if await self.leaders():
+                    return
+                await asyncio.sleep(_INTERVAL_S / 10)
 
     def end(self) -> None:
         """Record nothing more: the nodes are stopped now."""

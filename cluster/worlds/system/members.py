@@ -16,8 +16,8 @@ from cluster.rules import Rules
 from cluster.systems.system import System
 from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.real_time.event_loop import is_set_within
-from cluster.worlds.system import readiness
 from cluster.worlds.system.faults import HostFaults
+from cluster.worlds.system.hooks import try_hook
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.preparation import prepare
@@ -67,7 +67,7 @@ class Members(HostFaults):
         has_left.set()
         await wanted.wait()
         slot.node.rejoined = True
-        await prepare(slot, self._thread)
+        await prepare(self.system, slot, self._thread)
         await self._until_done(self.system.add_member, slot)
         slot.is_out, slot.changing, self._change = False, "", None
         slot.is_joining = True
@@ -83,7 +83,7 @@ class Members(HostFaults):
             if others:
                 turn = (turn + 1) % len(others)
                 members = [*others[turn:], *others[:turn]]
-                if not (error := await readiness.try_hook(self.system, hook, slot.node, members)):
+                if not (error := await try_hook(self.system, name, hook, slot.node, members)):
                     return
                 slot.changing = f"{name} fails: {error}"
             await asyncio.sleep(_AGAIN_S)

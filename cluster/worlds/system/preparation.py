@@ -13,7 +13,8 @@ from cluster.systems.services import make_services, variables_for_commands
 from cluster.systems.system import Node, System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.system.calls import CallThread, call
+from cluster.worlds.system.calls import CallThread
+from cluster.worlds.system.hooks import run_hook
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.programs import note_command
@@ -69,10 +70,10 @@ def make_slots(
     return slots
 
 
-async def prepare(slot: NodeSlot, thread: CallThread) -> None:
+async def prepare(system: System, slot: NodeSlot, thread: CallThread) -> None:
     """Call `Service.prepare` in `thread`, and make its files durable. Raises WorldFailed."""
     try:
-        await call(thread, slot.service.prepare, slot.node)
+        await run_hook(system, thread, "prepare", slot.service.prepare, slot.node)
     except WorldFailed:
         raise
     except Exception as error:

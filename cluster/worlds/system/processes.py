@@ -32,11 +32,12 @@ from cluster.worlds.linux.process_tree import ProcessFacts, renumbered, without_
 from cluster.worlds.log_tail import log_tail
 from cluster.worlds.real_time.fault_times import FaultTimeline
 from cluster.worlds.system import readiness
-from cluster.worlds.system.calls import CallThread, call
+from cluster.worlds.system.calls import CallThread
 from cluster.worlds.system.effect_watch import EffectWatch
+from cluster.worlds.system.hooks import run_hook
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.node import NodeSlot, backtrace_of, started
-from cluster.worlds.system.programs import command_of, note_command
+from cluster.worlds.system.programs import note_command, start_of
 from cluster.worlds.world import Child
 
 _COMMAND_MAX = 80
@@ -124,7 +125,7 @@ class NodeProcesses(FaultTimeline):
     async def _launch_service(self, slots: Sequence[NodeSlot], changes: Mapping[str, Any]) -> None:
         service, name = slots[0].service, slots[0].node.service
         if slots[0].incarnations and not self._running_nodes(name):
-            await call(self._thread, service.recover, self.places(name))
+            await run_hook(self.system, self._thread, "recover", service.recover, self.places(name))
         if service.in_order:
             await self._launch_in_order(slots, changes)
             return
@@ -165,15 +166,14 @@ class NodeProcesses(FaultTimeline):
                 await self._record_lost_work(slot, torn=slot.host.killed_by.crash.torn)
             await self._before_start(slot)
             slot.node.version = changes.get("version", slot.node.version)
-            command = command_of(service, slot.node)
-            environment = dict(service.environment(slot.node))
+            command, environment, has_launcher = start_of(self.system, service, slot.node)
             if slot.container is None:  # those of a container are known from its compose file
                 self._mask(secrets_of_start(self.system, command, environment))
             slot.keep_command(command, environment)
             note_command(self.system, command, environment.values())
             # A kill would take what Python has printed into its buffer. A launcher may read that
             # output as a protocol, as Maelstrom's does; then a missing flush is the node's bug.
-            if not service.launcher(slot.node) and slot.container is None:
+            if not has_launcher and slot.container is None:
                 environment.setdefault("PYTHONUNBUFFERED", "1")
             is_stated = slot.container is not None or "RUST_BACKTRACE" in environment
             if not is_stated:

@@ -6,17 +6,20 @@ import os
 import re
 import shlex
 import shutil
-import subprocess
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
+from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 from cluster.systems.services import services_of
 from cluster.systems.system import Node, Service, System
 from cluster.worlds.errors import SystemMistake, WorldFailed, WorldMissing
 from cluster.worlds.linux import programs
+from cluster.worlds.linux.waits import run_within
+from cluster.worlds.system.hooks import plain_hook
 
+_VERSION_S = 30.0
 _SHELLS = ("sh", "bash")
 """Programs that start the program of a system."""
 _OTHER_PROGRAMS = {"mysqld": "mariadbd"}
@@ -79,11 +82,32 @@ def missing_program(name: str) -> str:
     return f"{reason}: {other} is a link to {Path(other).resolve().name}" if other else reason
 
 
+class Start(NamedTuple):
+    """How a node is started."""
+
+    command: list[str]
+    environment: dict[str, str]
+    has_launcher: bool
+
+
+def start_of(system: System, service: Service, node: Node) -> Start:
+    """Ask the hooks of `service` how to start `node`. Raises what `command_of` does."""
+    command = _own_command(service, node, plain_hook(system, "command", service.command, node))
+    launcher = [*map(str, plain_hook(system, "launcher", service.launcher, node))]
+    environment = dict(plain_hook(system, "environment", service.environment, node))
+    return Start([*launcher, *command], environment, bool(launcher))
+
+
 def command_of(system: Service, node: Node) -> list[str]:
     """Return the command that runs `node` with its version of the program. Raises WorldFailed if a
     shell starts the program under a name that is not known.
     """
-    words = system.command(node)
+    command = _own_command(system, node, system.command(node))
+    return [*map(str, system.launcher(node)), *command]
+
+
+def _own_command(system: Service, node: Node, words: object) -> list[str]:
+    """Return what `Service.command` has returned, with the node's version of the program."""
     if isinstance(words, str | bytes) or not isinstance(words, Iterable):
         raise SystemMistake(
             f"the method command returned {words!r}; it must return a list of words"
@@ -94,7 +118,7 @@ def command_of(system: Service, node: Node) -> list[str]:
         command = _in_shell(command, system.version[0] if system.version else "", program)
     else:
         command = _with_program(command, program)
-    return [str(word) for word in (*system.launcher(node), *command)]
+    return [str(word) for word in command]
 
 
 def program_versions(system: System, ask: Callable[[Sequence[str]], str] | None = None) -> str:
@@ -159,12 +183,5 @@ def version_of(command: Sequence[str]) -> str:
     """Return the first line that a version command prints."""
     if not command or (program := which(command[0])) is None:
         return ""
-    done = subprocess.run(
-        [program, *command[1:]],
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        errors="backslashreplace",
-        timeout=30,
-        check=False,
-    )
+    done = run_within(_VERSION_S, "the command in `version`", [program, *command[1:]])
     return (done.stdout or done.stderr).strip().partition("\n")[0]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any
 
 from cluster.long_waits import named_wait
 from cluster.systems.refused_logins import LOGIN_REFUSED
@@ -17,8 +16,8 @@ from cluster.worlds.linux.left_running import LEFT_RUNNING
 from cluster.worlds.linux.machine_speed import overload, slowness
 from cluster.worlds.log_excerpt import log_excerpt, quoted_log
 from cluster.worlds.log_tail import log_tail
-from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.declared_ports import NO_REPLY, why_silent
+from cluster.worlds.system.hooks import ask_hook, start_timeout_s, try_hook
 from cluster.worlds.system.node import NodeSlot
 
 SERVE_S = 0.5
@@ -51,17 +50,6 @@ class LoginWatch:
                 f"{node} refuses the login ({reason}); "
                 "give user and password in its `login`, or create the user in `after_start`"
             )
-
-
-def start_timeout_s(system: System, default_s: float = System.ready_timeout_s) -> float:
-    """Return how long a start may take on this machine; `default_s` if the system does not say.
-
-    An option holds as it is given. What a system's file states is meant for a usual machine.
-    """
-    if "ready_timeout_s" in vars(system):
-        return system.ready_timeout_s
-    is_stated = system.ready_timeout_s != System.ready_timeout_s
-    return (system.ready_timeout_s if is_stated else default_s) * slowness()
 
 
 def grace_ns(limit_ns: int, load_per_core: float, trace: Iterable[Event]) -> int:
@@ -104,16 +92,13 @@ async def _why_not_ready(system: System, slot: NodeSlot) -> str:
         return slot.starting
     if is_worker(type(slot.service)) and time.monotonic_ns() < slot.began_ns + WORKER_START_NS:
         return "it has only just started"
-    thread = CallThread()
+    limit_s = max(READY_TIMEOUT_S * slowness(), system.timeout_s)
     try:
-        async with asyncio.timeout(max(READY_TIMEOUT_S * slowness(), system.timeout_s)):
-            served = await call(thread, slot.service.ready, slot.node)
+        served = await ask_hook(system, limit_s, "ready", slot.service.ready, slot.node)
     except ImportError as error:
         raise WorldFailed(f"the ready check cannot run: {error}") from error
     except Exception as error:  # noqa: BLE001 - that is how a node says that it is not ready
         return " ".join(str(error).split()) or type(error).__name__
-    finally:
-        thread.close()
     if served is False:
         return "its ready check returned False"
     if reason := await why_unhealthy(slot) or await why_silent(slot):
@@ -147,24 +132,11 @@ async def why_unhealthy(slot: NodeSlot) -> str:
     return reason
 
 
-async def try_hook(system: System, hook: Callable[..., Any], *arguments: Any) -> str:
-    """Call a method of `system`, for at most as long as a start may take; return its error."""
-    thread = CallThread()
-    try:
-        async with asyncio.timeout(start_timeout_s(system)):
-            await call(thread, hook, *arguments)
-    except Exception as error:  # noqa: BLE001 - it is tried again
-        return " ".join(str(error).split()) or type(error).__name__
-    finally:
-        thread.close()
-    return ""
-
-
 async def after_start(system: System, slot: NodeSlot) -> None:
     """Call `System.after_start` for the newest process, until that succeeds or the process ends."""
     incarnation = slot.incarnations[-1]
     while slot.running and incarnation is slot.incarnations[-1]:
-        error = await try_hook(system, slot.service.after_start, slot.node)
+        error = await try_hook(system, "after_start", slot.service.after_start, slot.node)
         if incarnation is slot.incarnations[-1]:
             slot.starting = error and f"after_start fails: {error}"
         if not error:

@@ -25,6 +25,7 @@ from cluster.trace import Event, ExitExcused, Fault, Repaired, Stopped
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.log_tail import failure_in, log_tail
 from cluster.worlds.system import readiness
+from cluster.worlds.system.hooks import try_hook
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.members import Members
 from cluster.worlds.system.node import NodeSlot
@@ -214,7 +215,7 @@ class Recovery(Members):
         repairs = self._repairs[refusal.node]
         repairs.in_a_row += 1
         await asyncio.to_thread(slot.host.arm, None)
-        error = await readiness.try_hook(self.system, slot.service.repair, slot.node)
+        error = await try_hook(self.system, "repair", slot.service.repair, slot.node)
         await slot.host.settle()  # an operator is slower than the kernel's writeback
         await asyncio.to_thread(slot.host.arm, repairs.armed)
         self._repaired_ns = self.now_ns()

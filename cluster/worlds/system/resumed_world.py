@@ -16,6 +16,7 @@ from cluster.masking.mask import Secrets
 from cluster.trace import Backtrace, Event, Logged, Started
 from cluster.worlds.disks.crash_images.image_files import write_image
 from cluster.worlds.disks.crash_images.losses import Image
+from cluster.worlds.file_tree import entries_below
 from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.system.client_programs import keep_assertions, keep_errors
@@ -137,5 +138,5 @@ def _give_to(user: str, folder: Path) -> None:
     # A user namespace has no other users, and the start reports one that this machine lacks.
     with suppress(OSError, KeyError):
         account = pwd.getpwnam(user)
-        for path in folder.rglob("*"):
+        for path, _ in entries_below(folder):
             os.chown(path, account.pw_uid, account.pw_gid, follow_symlinks=False)

@@ -18,6 +18,7 @@ from typing import Any, BinaryIO
 import msgspec
 
 from cluster.ledger import LedgerPart, LedgerRecord, creates_match
+from cluster.long_waits import named_wait
 from cluster.masking.in_force import mask_error, masked
 from cluster.masking.mask import Secrets
 from cluster.node_names import OWN, by_service, first_service, service_of
@@ -52,6 +53,7 @@ from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.system.container_commands import ContainerCommands
 from cluster.worlds.system.declared_ports import PortWatch
 from cluster.worlds.system.dependencies import FirstStart, first_start_s
+from cluster.worlds.system.hooks import HookTimeout, run_hook, start_timeout_s, watched
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.leadership import Leadership
 from cluster.worlds.system.library_logs import library_logs_in
@@ -176,9 +178,10 @@ class SystemWorld(Recovery):
 
     async def _set_up(self, name: str) -> None:
         slots = self._slots_of(name)
+        setup, nodes = slots[0].service.setup, self._running_nodes(name)
         try:
-            await call(self._thread, slots[0].service.setup, self._running_nodes(name))
-        except TimeoutError as error:
+            await run_hook(self.system, self._thread, "setup", setup, nodes)
+        except (TimeoutError, HookTimeout) as error:
             raise WorldFailed(f"{SETUP_TIMED_OUT}: {str(error) or 'it gave no reason'}") from error
         if name == OWN and len(slots) > 1:  # or the first election would use up the time limit
             await self._leaderships[name].await_first(self.system.failover_timeout_s)
@@ -199,7 +202,7 @@ class SystemWorld(Recovery):
             await readiness.await_first_start(self.system, group)
 
     async def _prepare(self, slots: Sequence[NodeSlot]) -> None:
-        await asyncio.gather(*(prepare(slot, self._thread) for slot in slots))
+        await asyncio.gather(*(prepare(self.system, slot, self._thread) for slot in slots))
 
     def begin(self, settings: RunSettings, exit_rules: ExitRules) -> None:
         """Let the run begin now: preparing a system takes seconds, and faults have times."""
@@ -246,7 +249,7 @@ class SystemWorld(Recovery):
         mask = self._mask if self.rules.commands_get_variables else None
         self._slots.update(make_slots(self.system, self.nodes, self._hosts, mask=mask))
         for name in by_service(self.nodes):
-            self._leaderships[name] = Leadership(self._slots_of(name), self._record)
+            self._leaderships[name] = Leadership(self.system, self._slots_of(name), self._record)
         for name, slot in self._slots.items():
             service, program = (
                 slot.service,
@@ -432,17 +435,22 @@ class SystemWorld(Recovery):
 
     async def _client_methods(self, service: str) -> frozenset[str]:
         thread = CallThread()
-        timeout_s = readiness.start_timeout_s(self.system)
+        timeout_s, is_closing = start_timeout_s(self.system), False
         try:
-            async with asyncio.timeout(timeout_s):
-                client = await self._any_client(service, thread)
-                for name in ("aclose", "close"):
-                    if hasattr(client, name):
-                        await call(thread, getattr(client, name))
-                        break
+            with named_wait("the system's client"), watched(self.system, "client", timeout_s):
+                async with asyncio.timeout(timeout_s):
+                    client = await self._any_client(service, thread)
+                    for name in ("aclose", "close"):
+                        if hasattr(client, name):
+                            is_closing = True
+                            await call(thread, getattr(client, name))
+                            break
         except Exception as error:
             text = f"the system's client cannot be made: {type(error).__name__}: {error}"
-            if isinstance(error, TimeoutError) and not str(error):
+            is_late = isinstance(error, TimeoutError) and not str(error)
+            if is_late and is_closing:
+                text = f"the client's {name} has not returned within {timeout_s:g} s"
+            elif is_late:
                 text = (
                     f"the system's client was not ready after {timeout_s:g} s; a "
                     "client program must name its methods in a whole line, and flush its output; "

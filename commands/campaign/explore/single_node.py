@@ -29,8 +29,9 @@ from cluster.worlds.log_tail import failure_in, log_tail
 from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
-from cluster.worlds.system.programs import command_of, find_program
-from cluster.worlds.system.readiness import LoginWatch, start_timeout_s
+from cluster.worlds.system.hooks import HookTimeout, ask_hook, run_hook, start_timeout_s
+from cluster.worlds.system.programs import find_program, start_of
+from cluster.worlds.system.readiness import LoginWatch
 from commands.campaign.explore.symptom import Symptom, shortened
 from harness.errors import UserMistake
 
@@ -92,16 +93,17 @@ class SingleNode:
         """The longest start so far, and how long the next may take."""
         self._acknowledged: list[tuple[int, int]] = []
         """Time and number of each write."""
+        self._is_recorded = False
         self._log_start = 0
         """Where the log of the newest start begins."""
 
     async def record(self, data: Path) -> Recorded:
         """Prepare the node, and record it with its bytes in the file `data`. Raises WorldFailed."""
-        await call(self._thread, self._system.prepare, self._node)
+        await run_hook(self._system, self._thread, "prepare", self._system.prepare, self._node)
         if self._load:
             await self._start_and_wait()
             self._system.value_bytes = LARGE_BYTES  # some systems pad by their tables
-            await call(self._thread, self._system.setup, [self._node])
+            await run_hook(self._system, self._thread, "setup", self._system.setup, [self._node])
             self._system.value_bytes = 0
             await self._host.kill()
         tracebacks = self._host.write("tracebacks", "")
@@ -115,6 +117,7 @@ class SingleNode:
                 await self._host.kill()
                 recording = recorder.finish()  # its error explains all others
         self._start_s, self._limit_s = start_s / TRACED, TRACED * start_timeout_s(self._system)
+        self._is_recorded = True
         outputs = [(at_ns, f"acknowledged {number}") for at_ns, number in self._acknowledged]
         return Recorded(with_outputs(recording, outputs), ready_ns, start_s)
 
@@ -196,8 +199,7 @@ class SingleNode:
     def _start(self, tracebacks: Path | None = None) -> None:
         log = self._host.log
         self._log_start = log.stat().st_size if log.exists() else 0
-        command = command_of(self._system, self._node)
-        environment = {**self._system.environment(self._node)}
+        command, environment, _ = start_of(self._system, self._system, self._node)
         self._secrets.add(secrets_of_start(self._system, command, environment))
         if tracebacks is not None:
             path = environment.get("PYTHONPATH", os.environ.get("PYTHONPATH", ""))
@@ -229,9 +231,9 @@ class SingleNode:
             if not self._host.is_running:
                 return f"it ended with exit code {await self._host.wait()}"
             if not is_started:
-                problem = await self._attempt(self._system.after_start, self._node, slower=SLOWER)
+                problem = await self._try_hook("after_start", self._node, SLOWER)
                 is_started = not problem
-            if is_started and not (problem := await self._attempt(self._system.ready, self._node)):
+            if is_started and not (problem := await self._try_hook("ready", self._node)):
                 return ""
             if is_started and logins:
                 logins.note(self._node.name, self._system, problem, time.monotonic())
@@ -239,27 +241,31 @@ class SingleNode:
                 return problem
             await asyncio.sleep(READY_INTERVAL_S)
 
-    async def _attempt(self, function: Callable[..., Any], *arguments: Any, slower: int = 1) -> str:
-        """Call a method of the system; return the error, or ``""``."""
-        thread, limit_s = CallThread(), slower * self._system.timeout_s
+    async def _try_hook(self, name: str, argument: Any, slower: int = 1) -> str:
+        return await self._attempt(name, getattr(self._system, name), argument, slower=slower)
+
+    async def _attempt(
+        self, name: str, function: Callable[..., Any], *arguments: Any, slower: int = 1
+    ) -> str:
+        """Call the user's code, which messages call `name`; return the error, or ``""``."""
+        limit_s = slower * self._system.timeout_s
         try:
-            async with asyncio.timeout(limit_s):
-                await call(thread, function, *arguments)
-        except TimeoutError:
-            return f"no answer within {limit_s:g} s"
+            await ask_hook(self._system, limit_s, name, function, *arguments)
+        except (TimeoutError, HookTimeout):
+            # After a crash these words are in the signature of a cause, which users have accepted.
+            asked = "" if self._is_recorded else f" from {name}"
+            return f"no answer{asked} within {limit_s:g} s"
         except ImportError as error:
             raise WorldMissing(str(error)) from None
         except Exception as error:  # noqa: BLE001 - that is how a node says that it does not serve
             return " ".join(str(error).split()) or type(error).__name__
-        finally:
-            thread.close()
         return ""
 
     async def _examine(self, acknowledged: list[int]) -> Symptom | None:
         """Return what is wrong with a ready node: it must have all writes, and take more."""
         deadline = time.monotonic() + self._limit_s
         while True:
-            problem = "" if self._load else await self._attempt(self._system.setup, [self._node])
+            problem = "" if self._load else await self._try_hook("setup", [self._node])
             if not problem:
                 found, problem = await self._read(acknowledged)
                 lost = sorted({*acknowledged} - {*found})
@@ -316,7 +322,7 @@ class SingleNode:
                 if close is not None:
                     await call(self._thread, close)
 
-        problem = await self._attempt(run, slower=slower)
+        problem = await self._attempt("the client", run, slower=slower)
         if problem:
             self._thread.close()  # it may still wait for a reply
             self._thread = CallThread()

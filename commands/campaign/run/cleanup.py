@@ -10,7 +10,8 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from cluster.worlds.disks.mounted.power_disk import remove_stale, unmount_stale
+from cluster.worlds.disks.mounted.mount_table import unmount_stale
+from cluster.worlds.disks.mounted.power_disk import remove_stale
 from cluster.worlds.hosts.docker.cleanup import remove_leftovers
 from cluster.worlds.hosts.docker.daemon import connect
 from cluster.worlds.linux.cleanup import end_leftovers, lists_directory, runtime_directory
@@ -22,7 +23,8 @@ def clean_up_killed_runs(*, containers: bool) -> list[str]:
 
     Raises WorldFailed if something cannot be removed, and WorldMissing if Docker does not answer.
     """
-    removed = []
+    # Mounts come first: a repair must not wait for one, while it keeps other runs from the journal.
+    removed = [f"mount {place}: left by a killed run, unmounted" for place in unmount_stale()]
     for directory in (runtime_directory(), lists_directory()):
         removed += [
             f"process {pid}: left by a killed run, ended" for pid in end_leftovers(directory)
@@ -34,6 +36,5 @@ def clean_up_killed_runs(*, containers: bool) -> list[str]:
             removed += [
                 f"{name}: left by a killed run, removed" for name in remove_leftovers(client)
             ]
-    removed += [f"mount {place}: left by a killed run, unmounted" for place in unmount_stale()]
     removed += [f"folder {place}: left by a killed run, removed" for place in remove_stale()]
     return removed

@@ -46,6 +46,23 @@ def keeping_evidence(folder: RunFolder) -> Iterator[None]:
 
 
 @contextmanager
+def keeping_logs_after_ctrl_c(folder: RunFolder) -> Iterator[None]:
+    """If the block is interrupted before the load has begun, keep the logs in `folder` and name
+    them: the user may have given up on a start that hangs.
+    """
+    try:
+        yield
+    except KeyboardInterrupt as interrupt:
+        if not folder.began and has_logs(folder):
+            folder.is_evidence = True
+            with suppress(OSError):
+                folder.settle_disks(keep=False)
+            left = str(interrupt) or "the load had not begun"
+            interrupt.args = (f"{left}{where_logs_are(folder)}",)
+        raise
+
+
+@contextmanager
 def temporary_run(prefix: str) -> Iterator[RunFolder]:
     """Yield a folder outside any store; it is removed unless `keeping_evidence` keeps it."""
     folder = RunFolder(Path(tempfile.mkdtemp(prefix=prefix)))

@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any, Final
 from weakref import WeakSet
 
+from cluster.worlds.disks.mounted.mount_table import ending_disks_of
 from commands.campaign.project.extensions import registered_files, reload
 from commands.campaign.run.cutting_off import STOP_FLAG
 from commands.campaign.run.interrupts import deferring_interrupts
@@ -32,6 +33,8 @@ from harness.errors import HarnessError, RunFailed
 _CLEANUP_S: Final = 20.0
 """How long a run whose parent is gone may take to undo its faults."""
 _EXIT_S: Final = 0.25
+_KILLED_S: Final = 2.0
+"""Even a killed process can hang in the kernel; then it is left behind."""
 _parent_ends: WeakSet[Connection] = WeakSet()
 """A forked worker closes its copies of these, or no worker would see that the parent is gone."""
 
@@ -79,9 +82,10 @@ class WorkerProcess:
         # `Process.kill` does nothing once a signal to our group has ended the fork server: all
         # its children then seem to have exited with 255.
         if self._process.pid and self._process.exitcode in (None, 255):
-            with suppress(ProcessLookupError):
+            # A process that waits for a stuck disk ends only with that.
+            with ending_disks_of(self._process.pid), suppress(ProcessLookupError):
                 os.kill(self._process.pid, signal.SIGKILL)
-        self._process.join()
+        self._process.join(_KILLED_S)
         self.connection.close()
 
 

@@ -7,7 +7,7 @@ from functools import partial
 from threading import Timer
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.run.evidence import keeping_evidence
+from commands.campaign.run.evidence import keeping_evidence, keeping_logs_after_ctrl_c
 from commands.campaign.run.interrupts import interruptible
 from commands.campaign.run.isolation import ensure_isolation
 from commands.campaign.run.outcome import Finished
@@ -76,7 +76,7 @@ def run_seed(
 
     try:
         with store.new_run(name, start_time, begin) as folder, keeping_evidence(folder):
-            with interruptible():
+            with keeping_logs_after_ctrl_c(folder), interruptible():
                 finished = execute(scenario, folder)
             return store_finished(finished, folder, reach)
     finally:

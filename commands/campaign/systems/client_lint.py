@@ -24,8 +24,8 @@ from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
 from cluster.worlds.hosts.namespaces.namespaces import bridge_for
 from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
-from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.connection import SystemConnection
+from cluster.worlds.system.hooks import ask_hook
 from cluster.worlds.system.leadership import names_of
 from cluster.worlds.system.reply_cutter import ReplyCutter, why_no_redirection
 from cluster.worlds.system.world import SystemWorld
@@ -428,6 +428,6 @@ class _Method:
 async def _leader(system: System, nodes: Sequence[Node]) -> int:
     """Return the position of the leader; the first node if the system names none."""
     name = ""
-    with closing(CallThread()) as thread, suppress(Exception):  # nobody may know the leader
-        name = await call(thread, system.leader, nodes)
+    with suppress(Exception):  # nobody may know the leader
+        name = await ask_hook(system, system.failover_timeout_s, "leader", system.leader, nodes)
     return next((place for place, node in enumerate(nodes) if node.name in names_of(name)), 0)

@@ -14,6 +14,7 @@ from cluster.effects import EFFECTS
 from cluster.systems.refused_commands import CommandRefused
 from cluster.trace import Event
 from cluster.worlds.errors import SystemMistake
+from cluster.worlds.file_tree import files_below
 from cluster.worlds.system.programs import noted_commands
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
@@ -255,4 +256,4 @@ def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
 
 
 def _has_files(disk: Path) -> bool:
-    return any(path.is_file() and path.lstat().st_size for path in disk.rglob("*"))
+    return any(status.st_size for _, status in files_below(disk))

@@ -18,7 +18,7 @@ from cluster.worlds.errors import SystemMistake
 from commands.campaign.project.extensions import register_named
 from commands.campaign.project.systems import with_options
 from commands.campaign.run.cutting_off import OutOfTime, give_up_at
-from commands.campaign.run.evidence import keeping_evidence
+from commands.campaign.run.evidence import keeping_evidence, keeping_logs_after_ctrl_c
 from commands.campaign.run.stages import StageTimes, listening
 from commands.campaign.run.unfinished import store_unfinished
 from commands.campaign.run.world_errors import world_errors
@@ -108,6 +108,7 @@ def _probed(scenario: Scenario, probe: Probe) -> frozenset[str]:
         listening(times.add),
         probe.store.new_run(name, probe.start_time) as folder,
         keeping_evidence(folder),
+        keeping_logs_after_ctrl_c(folder),
     ):
         try:
             methods = ask(resolve(store_scenario(scenario, folder)), folder, probe.until)

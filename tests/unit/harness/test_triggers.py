@@ -101,7 +101,7 @@ def test_one_of_several_leaders_changes_when_it_is_replaced(answers, successors)
     for number, slot in enumerate(slots, 1):
         slot.node.name = f"n{number}"
     left, events = iter(answers), []
-    leadership = Leadership(slots, events.append)
+    leadership = Leadership(Mock(), slots, events.append)
 
     for _ in answers:
         asyncio.run(leadership.update())

@@ -8,7 +8,7 @@ import pytest
 
 from cluster.systems.system import System
 from cluster.worlds.linux import machine_speed
-from cluster.worlds.system.readiness import start_timeout_s
+from cluster.worlds.system.hooks import start_timeout_s
 from commands.campaign.project.systems import load_system
 from commands.campaign.systems.options import system_with_options
 from harness.checkers.checker import Run

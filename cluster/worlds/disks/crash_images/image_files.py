@@ -13,6 +13,7 @@ from cluster.worlds.disks.crash_images.content import Content
 from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.recorded_operations import Recording
+from cluster.worlds.file_tree import entries_below, files_below
 from cluster.worlds.linux.sparse_files import data_blocks
 
 
@@ -98,19 +99,15 @@ def remove(path: str) -> None:
         shutil.rmtree(path)
     except OSError:
         os.chmod(path, 0o700)
-        for parent, names, _ in os.walk(path):
-            for folder in (f"{parent}/{name}" for name in names):
-                if not os.path.islink(folder):
-                    os.chmod(folder, 0o700)
+        for entry, status in entries_below(path):
+            if stat.S_ISDIR(status.st_mode):
+                entry.chmod(0o700)
         shutil.rmtree(path)
 
 
 def differences(image: Image, folder: str, uncertain: list[int]) -> list[str]:
     """Return the files of `folder` that are not as in `image`, except for those `uncertain`."""
-    found = []
-    for parent, _, names in os.walk(folder):
-        paths = (f"{parent}/{name}" for name in names)
-        found += [one[len(folder) + 1 :] for one in paths if stat.S_ISREG(os.lstat(one).st_mode)]
+    found = [str(path.relative_to(folder)) for path, _ in files_below(folder)]
     different = [] if 0 in uncertain else sorted({*found} ^ image.files.keys())
     for path in found:
         if path in image.files and image.files[path][0] not in uncertain:

@@ -42,7 +42,7 @@ def main() -> int:
         return _failed(str(error))
     from cluster.worlds.disks.mounted.assertion_file import WithAssertionFile  # noqa: PLC0415
     from cluster.worlds.disks.mounted.backing import Backing  # noqa: PLC0415
-    from cluster.worlds.disks.mounted.control import Control  # noqa: PLC0415
+    from cluster.worlds.disks.mounted.control import Control, end_with_harness  # noqa: PLC0415
     from cluster.worlds.disks.mounted.device import Device  # noqa: PLC0415
     from cluster.worlds.disks.mounted.power_disk import remove_stale  # noqa: PLC0415
     from cluster.worlds.disks.mounted.recorded_volume import RecordedVolume  # noqa: PLC0415
@@ -50,6 +50,7 @@ def main() -> int:
     from cluster.worlds.linux.cleanup import start_ticks  # noqa: PLC0415
 
     harness = os.getppid()
+    end_with_harness(Path(arguments.mount).absolute())
     os.umask(0)
     hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))

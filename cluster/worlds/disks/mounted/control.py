@@ -8,12 +8,15 @@ from __future__ import annotations
 
 import os
 import random
+import select
 import selectors
 import signal
 import socket
 import sys
 import threading
+import time
 import traceback
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, cast
 
@@ -21,6 +24,7 @@ import msgspec
 
 from cluster.decoding import prepared
 from cluster.worlds.disks.mounted.messages import (
+    END_S,
     Arm,
     Fail,
     Heal,
@@ -37,11 +41,32 @@ from cluster.worlds.disks.mounted.messages import (
     StatusReply,
     lost_work,
 )
+from cluster.worlds.disks.mounted.mount_table import unmount_at
 from cluster.worlds.disks.mounted.operations import Operations
 from cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
 from cluster.worlds.disks.mounted.socket_name import short_name
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.linux import entering
 
 _RETRY_S = 0.05
+_SET_DEATH_SIGNAL = 1
+
+
+def end_with_harness(mount: Path) -> None:
+    """Let this daemon and its mount end with the harness, even if it is stopped or deadlocked."""
+
+    def watch() -> None:
+        signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # FUSE's loop handles them
+        hung_up = select.poll()
+        hung_up.register(sys.stdin.fileno(), select.POLLHUP)
+        hung_up.poll()
+        time.sleep(END_S + 1)  # a harness that lives is first
+        with suppress(WorldFailed):
+            unmount_at(mount)
+        os._exit(1)
+
+    entering.call("prctl", _SET_DEATH_SIGNAL, signal.SIGCONT, 0, 0, 0)
+    threading.Thread(target=watch, daemon=True).start()
 
 
 class Control:
@@ -70,7 +95,8 @@ class Control:
             while True:
                 for key, _ in waiting.select():
                     if key.fileobj is self._listener:
-                        self._serve(self._listener.accept()[0])
+                        with suppress(ConnectionError):  # the harness has stopped waiting
+                            self._serve(self._listener.accept()[0])
                     elif not os.read(sys.stdin.fileno(), 1):
                         self._end()
 

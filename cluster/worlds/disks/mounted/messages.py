@@ -11,6 +11,9 @@ from cluster.ledger import legible
 from cluster.worlds.disks.mounted.device import DeviceFault
 from cluster.worlds.world import DiskCrash
 
+END_S = 5.0
+"""How long a daemon may take to end, once the harness has closed its standard input."""
+
 
 class Strike(msgspec.Struct, frozen=True):
     """An armed crash holds the program at this operation. The daemon prints it as a line."""

@@ -3,7 +3,7 @@
 It starts the daemon and sends it requests. The daemon unmounts the disk and exits when its harness
 does. If the daemon was killed, its mount stays ("transport endpoint is not connected"); the next
 start of any disk finds such mounts in the mount table, by their type and the process id in their
-label, and unmounts them.
+label, and unmounts them (`mount_table`). A daemon that does not answer is ended (`daemon_watch`).
 
 It needs fuse3 and ``/dev/fuse``. As root the mount is open to all users, otherwise to its owner::
 
@@ -20,16 +20,14 @@ from __future__ import annotations
 
 import importlib.util
 import os
-import re
 import shutil
-import signal
 import socket
 import stat
 import subprocess
 import sys
 import tempfile
 import time
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
 from typing import IO, Literal, Self
 
@@ -39,8 +37,10 @@ from cluster.command_name import CALLED
 from cluster.decoding import prepared
 from cluster.ledger import LedgerRecord
 from cluster.mount_protocol import FORGETTING_S
+from cluster.worlds.disks.mounted.daemon_watch import DaemonWatch
 from cluster.worlds.disks.mounted.device import DeviceFault
 from cluster.worlds.disks.mounted.messages import (
+    END_S,
     Arm,
     Fail,
     Heal,
@@ -57,6 +57,7 @@ from cluster.worlds.disks.mounted.messages import (
     StatusReply,
     Strike,
 )
+from cluster.worlds.disks.mounted.mount_table import unmount_stale
 from cluster.worlds.disks.mounted.socket_name import short_name
 from cluster.worlds.errors import HostUnfit, WorldFailed, WorldUnavailable
 from cluster.worlds.linux.cleanup import runtime_directory, start_ticks
@@ -67,16 +68,10 @@ from cluster.worlds.world import DiskCrash
 NameRule = Literal["ext4", "posix"]
 """Which sync makes file names durable, see `PowerDisk`."""
 
-FILE_SYSTEM = "fuse.reprise-power"
-"""The file system type of these disks in the mount table."""
-
 _FOLDER_PREFIX = "disk-"
 """Prefix of the names of private folders; process id and start time of the harness follow."""
 _INSTALL = "apt-get install -y fuse3"
 _MOUNT_REFUSED = "FUSE could not mount"
-_END_TIMEOUT_S = 5.0
-_REQUEST_TIMEOUT_S = 60.0
-"""Generous, because a power loss of many files takes long."""
 
 
 def require_fuse(need: str = "disks that lose power are mounted with FUSE") -> None:
@@ -124,36 +119,6 @@ def _mount_refused(messages: list[str]) -> WorldUnavailable:
     return HostUnfit(f"{reason}; {IN_A_CONTAINER}", remedy)
 
 
-def unmount_stale() -> list[str]:
-    """Unmount the disks of killed daemons; return their mount points.
-
-    Those that we may not unmount are not ours: they belong to another user, or a user namespace got
-    a locked copy of them while their run was alive.
-    """
-    stale = []
-    for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n")[:-1]:
-        left, _, right = line.partition(" - ")
-        kind, label = right.split(" ")[:2]
-        if kind != FILE_SYSTEM:
-            continue
-        mount = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), left.split(" ")[4])
-        _, pid, started = label.split(":")
-        # The id of a live daemon in another process namespace looks dead, but it answers.
-        if start_ticks(int(pid)) != int(started) and not _answers(mount):
-            with suppress(WorldFailed):
-                _unmount(mount)
-                stale.append(mount)
-    return stale
-
-
-def _answers(mount: str) -> bool:
-    try:
-        os.statvfs(mount)  # unlike stat, never cached
-    except OSError:
-        return False
-    return True
-
-
 def remove_stale() -> list[str]:
     """Remove the private folders of disks whose harness is dead; return them."""
     stale = []
@@ -192,6 +157,12 @@ class PowerDisk:
         self._zeros = zeros
         self._process: subprocess.Popen[str] | None = None
         self._private: Path | None = None
+        self._watch: DaemonWatch | None = None
+
+    @property
+    def failure(self) -> WorldFailed | None:
+        """Why its daemon was ended, if that did not answer."""
+        return self._watch.failure if self._watch else None
 
     def start(self) -> None:
         """Mount the disk; make both directories if they are missing.
@@ -221,11 +192,14 @@ class PowerDisk:
                 start_new_session=True,
                 env={**os.environ, "PYTHONPATH": module_path()},
             )
+        self._watch = DaemonWatch(self._process, self._private / "control", self.mount)
         assert self._process.stdout is not None
         if self._process.stdout.readline() != "ready\n":
-            self._process.wait(_END_TIMEOUT_S)
+            self._watch.stop(END_S)
             messages = self._messages()
             self.close()
+            if self.failure is not None:
+                raise self.failure
             reason = messages[-1] if messages else "the daemon exited without a message"
             if reason.startswith(_MOUNT_REFUSED):
                 raise _mount_refused(messages)
@@ -318,15 +292,11 @@ class PowerDisk:
         if process is not None:
             assert process.stdin is not None
             process.stdin.close()
-            try:
-                process.wait(_END_TIMEOUT_S)
-            except subprocess.TimeoutExpired:
-                process.send_signal(signal.SIGKILL)
-                process.wait()
+            assert self._watch is not None
+            self._watch.stop(END_S)
             assert process.stdout is not None
-            process.stdout.close()
-            if os.path.ismount(self.mount) or _is_dead(self.mount):
-                _unmount(str(self.mount))
+            if process.returncode is not None:  # or a thread may still wait in `next_strike`
+                process.stdout.close()
         if self._private is not None:
             shutil.rmtree(self._private)
             self._private = None
@@ -354,42 +324,20 @@ class PowerDisk:
 
     def _request(self, request: Request) -> bytes:
         """Send a request; return the JSON in the reply."""
-        if self._private is None:
+        if self._private is None or self._watch is None:
             raise WorldFailed(f"{self.mount}: the disk is not started")
         try:
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-                connection.settimeout(_REQUEST_TIMEOUT_S)
+                connection.settimeout(2 * self._watch.limit_s)  # the watch ends it earlier
                 with short_name(self._private / "control") as name:
                     connection.connect(name)
                 connection.sendall(msgspec.json.encode(request) + b"\n")
                 with connection.makefile("rb") as lines:
                     reply = msgspec.json.decode(lines.readline(), type=prepared(Reply))
         except (OSError, msgspec.DecodeError) as error:
-            raise WorldFailed(
+            raise self.failure or WorldFailed(
                 f"{self.mount}: the daemon of the disk does not answer: {error}"
             ) from error
         if reply.error:
             raise WorldFailed(f"{self.mount}: {reply.error}")
         return bytes(reply.value)
-
-
-def _unmount(mount: str) -> None:
-    """Unmount a disk, even if it is in use, unless another harness has done so meanwhile. Raises
-    WorldFailed.
-    """
-    done = subprocess.run(
-        ["fusermount3", "-u", "-z", mount], capture_output=True, text=True, check=False
-    )
-    if done.returncode != 0 and (os.path.ismount(mount) or _is_dead(Path(mount))):
-        raise WorldFailed(f"{mount}: cannot be unmounted: {done.stderr.strip()}")
-
-
-def _is_dead(mount: Path) -> bool:
-    """Return whether the daemon of a mount has exited ("transport endpoint is not connected")."""
-    try:
-        mount.stat()
-    except FileNotFoundError:
-        return False
-    except OSError:
-        return True
-    return False

@@ -22,6 +22,7 @@ from cluster.worlds.disks.mounted.syncs import Sync
 from cluster.worlds.disks.mounted.unsynced_names import Link
 from cluster.worlds.disks.mounted.volume import Owner, Volume
 from cluster.worlds.disks.recorded_operations import ROOT, Kind, Operation, Place
+from cluster.worlds.file_tree import entries_below
 from cluster.worlds.linux.sparse_files import data_blocks
 
 _KINDS: dict[int, Kind] = {stat.S_IFREG: "create", stat.S_IFDIR: "mkdir", stat.S_IFLNK: "symlink"}
@@ -47,9 +48,8 @@ class RecordedVolume(Volume):
         self._stream = StreamWriter(file)
         self._numbers[os.stat(self._backing.files).st_ino] = ROOT
         self._note_attributes("")
-        for parent, folders, files in os.walk(self._backing.files):
-            for name in (*folders, *files):
-                self._note_first(os.path.relpath(f"{parent}/{name}", self._backing.files))
+        for path, _ in entries_below(self._backing.files):
+            self._note_first(os.path.relpath(path, self._backing.files))
         self.settle()
 
     def end_recording(self, reason: str = "") -> None:

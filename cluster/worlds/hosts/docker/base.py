@@ -7,11 +7,9 @@ Do not publish that image, because it contains the machine's sources file.
 
 from __future__ import annotations
 
-import fcntl
 import hashlib
 import os
 import shutil
-import subprocess
 import tempfile
 from collections.abc import Callable
 from functools import partial
@@ -19,10 +17,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.command_name import CALLED
-from cluster.systems.compose.engine import NO_PULL
+from cluster.systems.compose.engine import IMAGE_S, NO_PULL
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.docker.waits import await_image
 from cluster.worlds.hosts.docker.wheels import IMAGE
+from cluster.worlds.linux.waits import lock_within, run_within
 
 if TYPE_CHECKING:
     from docker import DockerClient
@@ -121,12 +120,12 @@ def bootstrap(
     with tempfile.TemporaryDirectory(prefix="reprise-base-") as scratch, sources.open("rb") as file:
         # One at a time: a second base would take the name, and outdate the images made of the
         # first.
-        fcntl.flock(file, fcntl.LOCK_EX)
+        lock_within(IMAGE_S, f"the making of {tag}", file)
         if exists(tag):
             return tag
         archive = Path(scratch) / "base.tar"
         command = [program, *_arguments(), _suite(), str(archive), "-"]
-        done = subprocess.run(command, stdin=file, capture_output=True, text=True, check=False)
+        done = run_within(IMAGE_S, "mmdebstrap", command, stdin=file)
         if done.returncode != 0:
             raise WorldFailed(
                 f"mmdebstrap cannot make a base from {sources}:\n{done.stderr.strip()[-2000:]}"

@@ -7,7 +7,6 @@ same SQLite.
 
 from __future__ import annotations
 
-import subprocess
 import sys
 import tempfile
 import venv
@@ -18,7 +17,9 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.systems.compose.engine import IMAGE_S
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.linux.waits import run_within
 
 IMAGE = Path(__file__).parents[3] / "image"
 """The folder with the Dockerfile."""
@@ -82,6 +83,6 @@ def _pip(scratch: Path) -> list[str]:
 def _run_pip(action: str, *words: str) -> None:
     with tempfile.TemporaryDirectory(prefix="reprise-pip-") as scratch:
         command = [*_pip(Path(scratch)), action, *_QUIET, "--no-deps", *words]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        done = run_within(IMAGE_S, f"pip {action}", command)
     if done.returncode != 0:
         raise WorldFailed(f"cannot make wheels for the nodes; pip says: {done.stderr.strip()}")

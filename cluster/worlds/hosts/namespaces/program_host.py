@@ -40,6 +40,7 @@ from cluster.worlds.errors import (
     how_to_wait_longer,
     unknown_exit,
 )
+from cluster.worlds.file_tree import entries_below, is_folder
 from cluster.worlds.hosts.namespaces.process import RunningProgram
 from cluster.worlds.hosts.namespaces.program_clock import ProgramClock
 from cluster.worlds.hosts.namespaces.unprivileged import exists_here
@@ -537,10 +538,10 @@ class ProgramHost(ABC):
         self.disk.power_loss()  # the daemon forgets the handles and inodes that it knows
         files = self.disk.source / "files"
         for entry in files.iterdir():
-            (shutil.rmtree if entry.is_dir() and not entry.is_symlink() else Path.unlink)(entry)
+            (shutil.rmtree if is_folder(entry) else Path.unlink)(entry)
         fill(str(files))
         owner = files.stat()
-        for entry in files.rglob("*") if owner.st_uid != os.geteuid() else ():
+        for entry, _ in entries_below(files) if owner.st_uid != os.geteuid() else ():
             os.chown(entry, owner.st_uid, owner.st_gid, follow_symlinks=False)
         time.sleep(FORGETTING_S)
 

@@ -8,7 +8,6 @@ theirs stands for it. Some distributions forbid user namespaces by a setting; er
 from __future__ import annotations
 
 import os
-import subprocess
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
@@ -16,7 +15,9 @@ from pathlib import Path
 
 from cluster.worlds.disks.mounted.power_disk import require_fuse, require_mount
 from cluster.worlds.errors import HostUnfit, WorldFailed
+from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.linux.programs import PACKAGES, missing_programs, module_path
+from cluster.worlds.linux.waits import TOOL_S, run_within
 from cluster.worlds.platforms import linux_obstacle, require_linux, why_no_namespaces
 
 _ENTER = ("unshare", "--user", "--map-root-user", "--net", "--mount")
@@ -50,7 +51,7 @@ def require_isolation() -> None:
         raise HostUnfit(f"{', '.join(missing)}: not installed", f"apt-get install -y {packages}")
     as_root = os.geteuid() == 0
     words = ["unshare", "--net", "--mount", "true"] if as_root else [*_ENTER, "true"]
-    tried = subprocess.run(words, capture_output=True, text=True, check=False)
+    tried = run_within(TOOL_S, "unshare", words)
     if tried.returncode != 0:
         raise HostUnfit(*why_no_namespaces(tried.stderr.strip(), as_root=as_root))
     require_fuse("in real time a system needs FUSE for its disks, whatever its faults")
@@ -60,11 +61,11 @@ def try_isolation() -> None:
     """Do what `require_isolation` does, and mount a disk where a run would."""
     require_isolation()
     entry = () if os.geteuid() == 0 else _ENTER
-    tried = subprocess.run(
+    tried = run_within(
+        2 * TOOL_S * slowness(),
+        "the trial mount of a disk",
         [*entry, sys.executable, "-P", "-c", _MOUNT_A_DISK],
         env={**os.environ, "PYTHONPATH": module_path()},
-        capture_output=True,
-        check=False,
     )
     if tried.returncode != 0:
         raise HostUnfit("the disks of nodes cannot be mounted with FUSE")

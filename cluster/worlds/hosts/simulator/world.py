@@ -9,6 +9,7 @@ import gc
 import io
 import os
 import re
+import signal
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -26,16 +27,19 @@ from cluster.worlds.hosts.simulator.departures import blame
 from cluster.worlds.hosts.simulator.fixed_world import RUN
 from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
 from cluster.worlds.hosts.simulator.links import CLIENTS
+from cluster.worlds.linux.watchdog import TICK_S, WATCHDOG
 from cluster.worlds.message_points import Message
 from cluster.worlds.real_time.event_loop import RunLoop, is_set_within
 from cluster.worlds.run_settings import RunSettings
+from cluster.worlds.system.hooks import hook_timeout_s
 from cluster.worlds.system.node import NodeSlot
-from cluster.worlds.system.preparation import PREPARE_TIMEOUT_S
 from cluster.worlds.system.recovery import ExitRules
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.world import Moment
 
 _GRACE_NS = 60 * SECOND_NS
+_ALARM_NS = 5 * SECOND_NS
+"""So long before its deadline a run looks for a call that blocks its event loop."""
 _SILENT_NS = SECOND_NS // 5
 _COLLECT_S = 0.1
 _FULL_COLLECTION_EVERY = 50
@@ -105,7 +109,8 @@ class SimulatedWorld(SystemWorld):
 
     async def up(self) -> None:
         """See `World`."""
-        start_s = len(self.nodes) * (PREPARE_TIMEOUT_S + self.system.ready_timeout_s)
+        # Each node is prepared and started, and may be a service with a setup of its own.
+        start_s = len(self.nodes) * (2 * hook_timeout_s(self.system) + self.system.ready_timeout_s)
         self.expect_end(round(start_s * SECOND_NS))
         SUPERVISOR.assertions.expect(CLIENTS)
         try:
@@ -166,6 +171,10 @@ class SimulatedWorld(SystemWorld):
     def expect_end(self, duration_ns: int) -> None:
         """Let the simulation end as unknown if it lasts much longer than this from now on."""
         SUPERVISOR.set_deadline(duration_ns + _GRACE_NS)
+        if watchdog := WATCHDOG.get():  # unlike the supervisor, it can name a call that is stuck
+            signal.signal(signal.SIGALRM, watchdog.interrupt_call)
+            alarm_ns = duration_ns + _GRACE_NS - _ALARM_NS
+            signal.setitimer(signal.ITIMER_REAL, alarm_ns / SECOND_NS, TICK_S)
 
     def begin(self, settings: RunSettings, exit_rules: ExitRules) -> None:
         """See `SystemWorld`."""

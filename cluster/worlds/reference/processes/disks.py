@@ -93,7 +93,8 @@ class MountedDisks:
         while self._disks:
             node, disk = self._disks.popitem()
             try:
-                self.ledgers[node].put_aside(disk)
+                if disk.failure is None:  # the run reports that
+                    self.ledgers[node].put_aside(disk)
             except WorldFailed as failure:
                 failures.append(failure)
             try:

@@ -7,7 +7,7 @@ the last time, its content is saved with the ledger.
 
 from __future__ import annotations
 
-import os
+import stat
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,6 +17,7 @@ import msgspec
 from cluster.decoding import prepared
 from cluster.ledger import LedgerPart
 from cluster.worlds.disks.mounted.power_disk import PowerDisk
+from cluster.worlds.file_tree import entries_below
 
 
 class LedgerFile:
@@ -56,11 +57,10 @@ class LedgerFile:
 def image_of(root: Path) -> dict[str, tuple[int, int]]:
     """Return the content below `root` (see `LedgerPart.image`)."""
     found: dict[str, tuple[int, int]] = {}
-    for folder, directories, files in os.walk(root):
-        above = Path(folder).relative_to(root)
-        for name in directories:
-            found[f"{above / name}/"] = (0, 0)
-        for name in files:
-            content = (root / above / name).read_bytes()
-            found[str(above / name)] = (len(content), zlib.crc32(content))
+    for path, status in entries_below(root):
+        if stat.S_ISDIR(status.st_mode):
+            found[f"{path.relative_to(root)}/"] = (0, 0)
+        elif stat.S_ISREG(status.st_mode):
+            content = path.read_bytes()
+            found[str(path.relative_to(root))] = (len(content), zlib.crc32(content))
     return found

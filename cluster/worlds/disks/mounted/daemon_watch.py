@@ -1,0 +1,112 @@
+"""Notices that the daemon of a disk is stopped or deadlocked, and ends the disk and its run.
+
+Whatever touches such a disk waits in the kernel, the harness too. So a thread that never touches it
+asks the daemon for its status again and again.
+"""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+import threading
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from cluster.long_waits import LONG_S, say_waiting
+from cluster.worlds.disks.mounted.messages import Status
+from cluster.worlds.disks.mounted.mount_table import unmount_at
+from cluster.worlds.disks.mounted.socket_name import short_name
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.linux.machine_speed import slowness
+from cluster.worlds.linux.watchdog import TICK_S, WATCHDOG
+
+ANSWER_S = 60.0
+"""How long a daemon may be silent. Generous, because a power loss of many files takes long."""
+HURRIED_S = 1.5
+"""The same after Ctrl-C."""
+_KILLED_S = 1.0
+
+
+class DaemonWatch:
+    """Watches the daemon of the disk at `mount`, which listens at `control`, until `stop`."""
+
+    def __init__(self, daemon: subprocess.Popen[str], control: Path, mount: Path) -> None:
+        self.failure: WorldFailed | None = None
+        """Why the disk was given up."""
+        self.limit_s = ANSWER_S * slowness()
+        self._daemon, self._control, self._mount = daemon, control, mount
+        self._watchdog = WATCHDOG.get()
+        self._silent_s = 0.0
+        self._over = threading.Event()
+        self._thread = threading.Thread(target=self._watch, daemon=True)
+        self._thread.start()
+
+    def stop(self, end_s: float) -> None:
+        """Wait up to `end_s` for the daemon to end by itself; then end it, and its mount.
+
+        Raises WorldFailed if that stays.
+        """
+        was_silent = self._silent_s >= HURRIED_S
+        try:
+            self._daemon.wait(0 if self.failure else end_s)
+        except subprocess.TimeoutExpired:
+            if was_silent:  # so the nodes have waited for it, which must not be held against them
+                self._report()
+        finally:
+            self._over.set()
+            self._end_disk()
+            self._thread.join()
+
+    def _watch(self) -> None:
+        while not self._over.wait(TICK_S) and self._daemon.poll() is None:
+            if self._answers():
+                self._silent_s = 0.0
+            elif self._is_late():
+                self._report()
+                with suppress(WorldFailed):  # `stop` tries again
+                    self._end_disk()
+                return
+
+    def _answers(self) -> bool:
+        """Ask once, and wait for the answer until that is late."""
+        try:
+            with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+                connection.settimeout(TICK_S)
+                with short_name(self._control) as name:
+                    connection.connect(name)
+                connection.sendall(msgspec.json.encode(Status()) + b"\n")
+                while not (self._over.is_set() or self._is_late()):
+                    with suppress(TimeoutError):
+                        while connection.recv(1 << 16):
+                            pass
+                        return True
+                    self._count_silence()
+        except OSError:  # it is starting or ending
+            self._count_silence()
+        return False
+
+    def _count_silence(self) -> None:
+        before_s, self._silent_s = self._silent_s, self._silent_s + TICK_S
+        if before_s < LONG_S <= self._silent_s:
+            say_waiting(f"the daemon of the disk {self._mount}")
+
+    def _is_late(self) -> bool:
+        is_hurried = self._watchdog is not None and self._watchdog.is_interrupted()
+        return self._silent_s >= (HURRIED_S if is_hurried else self.limit_s)
+
+    def _report(self) -> None:
+        self.failure = self.failure or WorldFailed(
+            f"{self._mount}: the daemon of the disk has not answered for {self._silent_s:.0f} s, "
+            "and was ended; unless it was stopped or the machine is overloaded, "
+            "this is a bug in Reprise"
+        )
+        if self._watchdog is not None:
+            self._watchdog.give_up(self.failure)
+
+    def _end_disk(self) -> None:
+        self._daemon.kill()
+        unmount_at(self._mount)
+        with suppress(subprocess.TimeoutExpired):  # a user cannot always abort its connection
+            self._daemon.wait(_KILLED_S)
