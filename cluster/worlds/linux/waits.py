@@ -14,6 +14,8 @@ from cluster.worlds.errors import WorldFailed
 
 TOOL_S = 60.0
 """The limit for a tool that usually ends at once."""
+GIT_S = 600.0
+"""The limit for git, which may copy a large repository."""
 _POLL_S = 0.02
 
 
@@ -25,9 +27,9 @@ def run_within(
     check: bool = False,
     **options: Any,
 ) -> subprocess.CompletedProcess[str]:
-    """Run the program that does `what`, and capture its output. Raises WorldFailed at the limit.
+    """Run the program that does `what`, and capture its output as text.
 
-    `check` and `options` are those of `subprocess.run`.
+    Raises WorldFailed at the limit. `check` and `options` are those of `subprocess.run`.
     """
     try:
         with named_wait(what):

@@ -7,15 +7,16 @@ from __future__ import annotations
 
 import os
 import re
-import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from cluster.worlds.linux.waits import GIT_S, run_within
 from commands.campaign.bisect.rules import Mark
 from commands.campaign.run.swept_folder import swept_folder
+from commands.campaign.run.world_errors import world_errors
 from harness.errors import UserMistake
 
 _PREFIX: Final = "reprise-bisect-"
@@ -182,15 +183,9 @@ def _commit(repository: Path, option: str, revision: str) -> str:
 def _git(folder: Path, *words: str, allowed: int = 0) -> str:
     """Return the output of git; `allowed` is an exit code besides 0 that is no failure."""
     try:
-        done = subprocess.run(
-            ["git", "-C", str(folder), "-c", f"core.hooksPath={os.devnull}", *words],
-            env=own_environment(),
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            errors="replace",
-            check=False,
-        )
+        with world_errors():
+            command = ["git", "-C", str(folder), "-c", f"core.hooksPath={os.devnull}", *words]
+            done = run_within(GIT_S, f"git {words[0]}", command, env=own_environment())
     except FileNotFoundError:
         raise UserMistake("bisect needs git; install it") from None
     if done.returncode not in (0, allowed):

@@ -51,7 +51,7 @@ from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.network.faults import HostNetwork
 from cluster.worlds.network.silence import Silence, why_not_silent
 from cluster.worlds.platforms import CONTROL_INSTEAD
-from cluster.worlds.real_time.event_loop import is_set_within
+from cluster.worlds.real_time.event_loop import ending_nodes, is_set_within
 from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
 
 __all__ = ["DiskCrash", "Ended", "ProgramHost", "Struck"]
@@ -194,7 +194,9 @@ class ProgramHost(ABC):
             reason = f"exit code {code}"
         except subprocess.TimeoutExpired:
             program.kill()
-            code = program.wait()
+            code = -signal.SIGKILL
+            with suppress(subprocess.TimeoutExpired):  # it hangs in the kernel
+                code = program.wait(_KILLED_S)
             reason = f"still running after {timeout_s:g} s; {how_to_wait_longer(timeout_s)}"
         self._steps.remove(program)
         if code == UNKNOWN_EXIT:
@@ -300,7 +302,8 @@ class ProgramHost(ABC):
             self._program.kill()
             if self._descriptor >= 0:  # else `launch` was cancelled, and `close` waits for it
                 with named_wait(f"the killed program of {self.name} to end"):
-                    await self._gone.wait()
+                    async with ending_nodes():
+                        await self._gone.wait()
 
     def processes(self) -> list[int]:
         """See `HostOnThisMachine`."""

@@ -131,6 +131,8 @@ class SystemCommands(NodeCommands):
         self, command: list[str], install: str, user: str, environment: dict[str, str]
     ) -> None:
         """Start the program; its end is sent as `ProgramEnd`."""
+        if failure := opened(self._host).disk.failure:  # an agent has no watchdog to report it
+            raise failure
         await self._require(command[0], install)
         await opened(self._host).launch(
             command, user=user, environment=environment, ended=self._ended

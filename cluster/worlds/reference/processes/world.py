@@ -248,7 +248,8 @@ class ProcessWorld(FaultTimeline):
         if process is not None:
             real.intent = intent
             await process.signal(signal.SIGKILL)
-            await process.wait()
+            async with ending_nodes():
+                await process.wait()
 
     async def _stop(self, real: NodeRecord) -> None:
         process = await real.alive()
@@ -260,7 +261,8 @@ class ProcessWorld(FaultTimeline):
             await process.signal(signal.SIGCONT)
         if not real.served or await process.wait(_STOP_TIMEOUT_S * self.slowdown) is None:
             await process.signal(signal.SIGKILL)
-            await process.wait()
+            async with ending_nodes():
+                await process.wait()
 
     def _ended(self, real: NodeRecord, exit_code: int, ended_ns: int) -> None:
         """Record the end of a process, and its cause as far as it is known."""

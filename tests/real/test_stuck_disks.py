@@ -1,0 +1,238 @@
+"""A disk whose daemon is stopped or deadlocked ends its own run, and holds up no other."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cluster.worlds.disks.mounted import daemon_watch
+from cluster.worlds.disks.mounted.mount_table import (
+    MountedDisk,
+    mounted_disks,
+    unmount,
+    unmount_stale,
+)
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.linux.cleanup import status_of
+from cluster.worlds.real_time.timeline import WallTimeline
+from commands.cli.exit_codes import Exit
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+ROOT = Path(__file__).parents[2]
+STORE = f"--system={ROOT / 'examples/raft_store/system.py'}"
+REPRISE = [sys.executable, "-m", "commands.cli"]
+PLAN = f"""
+name = "night"
+
+[[entries]]
+name = "store"
+search = "register"
+scenario = {{ system = "{ROOT / "examples/raft_store/system.py"}" }}
+worlds = ["local"]
+budget = "5m"
+"""
+
+
+@pytest.fixture(autouse=True)
+def _machine(require) -> None:
+    require("fuse", "mounts the disks")
+    require("namespaces", "hold the nodes")
+
+
+def until(condition: Callable[[], Any], limit_s: float = 90) -> Any:
+    end_s = time.monotonic() + limit_s
+    while not (value := condition()):
+        assert time.monotonic() < end_s
+        time.sleep(0.02)
+    return value
+
+
+def disks_in(folder: Path) -> list[MountedDisk]:
+    return [disk for disk in mounted_disks() if disk.place.startswith(f"{folder}/")]
+
+
+def processes_of(folder: Path) -> list[str]:
+    """Return the commands of the processes that descend from `started`."""
+    found = []
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            if os.fsencode(f"STUCK_DISK_TEST={folder}\0") in (process / "environ").read_bytes():
+                found.append((process / "cmdline").read_text())
+    return found
+
+
+@contextmanager
+def started(folder: Path, command: list[str]) -> Iterator[subprocess.Popen[str]]:
+    """Yield a command, and leave no disk in `folder` whatever the test does."""
+    environment = {**os.environ, "STUCK_DISK_TEST": str(folder)}
+    with subprocess.Popen(
+        command, cwd=ROOT, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    ) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+            for disk in disks_in(folder):
+                if disk.has_daemon:
+                    os.kill(disk.daemon, signal.SIGKILL)
+                unmount(disk)
+
+
+def stop_daemons(folder: Path) -> None:
+    """Stop the daemons of a run that has begun its load."""
+
+    def under_load() -> list[MountedDisk]:
+        with suppress(OSError):  # a search removes its first run
+            return [
+                disk
+                for disk in disks_in(folder)
+                if (Path(disk.place).parents[2] / "history.jsonl").stat().st_size
+            ]
+        return []
+
+    for disk in until(under_load):
+        os.kill(disk.daemon, signal.SIGSTOP)
+
+
+def interrupt(run: subprocess.Popen[str], folder: Path) -> None:
+    run.send_signal(signal.SIGINT)
+    end_s = time.monotonic() + 15
+
+    assert run.wait(15) == Exit.INTERRUPTED
+    assert disks_in(folder) == []
+    with suppress(AssertionError):  # a guard may still be ending
+        until(lambda: not processes_of(folder), end_s - time.monotonic())
+    assert processes_of(folder) == []
+
+
+def test_a_stopped_daemon_holds_up_neither_another_run_nor_ctrl_c(tmp_path):
+    """The first run ends within 15 s, and leaves no mount and no process."""
+    words = [*REPRISE, "run", "register", STORE, "--nemesis=none", "--quiet"]
+    with started(tmp_path, [*words, "--time-limit=300", f"--store={tmp_path}/first"]) as first:
+        stop_daemons(tmp_path)
+        second = [*words, "--time-limit=1", f"--store={tmp_path}/second"]
+
+        assert subprocess.run(second, cwd=ROOT, timeout=45, check=False).returncode == Exit.VALID
+        interrupt(first, tmp_path)
+
+
+@pytest.mark.long("proofs")
+@pytest.mark.parametrize(
+    "command",
+    [
+        "run registry --world=local --nemesis=power --time-limit=300",
+        "run register STORE --nemesis=power --time-limit=300",
+        "search register STORE --budget=5m --jobs=2",
+        "explore STORE --phase=life",
+        "nightly PLAN",
+    ],
+)
+def test_ctrl_c_ends_every_command_whose_daemons_are_stopped(tmp_path, command):
+    """Its faults, or its workers, wait for the disks."""
+    (plan := tmp_path / "plan.toml").write_text(PLAN)
+    words = [{"STORE": STORE, "PLAN": str(plan)}.get(word, word) for word in command.split()]
+    with started(tmp_path, [*REPRISE, *words, f"--store={tmp_path}/store"]) as run:
+        stop_daemons(tmp_path)
+        time.sleep(3)  # until something has touched a disk
+        interrupt(run, tmp_path)
+
+
+def test_a_stopped_daemon_ends_its_run_at_a_limit(tmp_path, monkeypatch):
+    """The error names the disk, and not the call that has failed when the disk was ended."""
+    monkeypatch.setattr(daemon_watch, "slowness", lambda: 1)
+
+    async def read_stopped_disk() -> None:
+        with PowerDisk(tmp_path / "source", tmp_path / "mount") as disk:
+            os.kill(disks_in(tmp_path)[0].daemon, signal.SIGSTOP)
+            disk._watch.limit_s = 0.5
+            (disk.mount / "file").read_bytes()
+
+    with pytest.raises(WorldFailed, match=r"mount: the daemon of the disk has not answered for"):
+        WallTimeline().run(read_stopped_disk())
+    assert disks_in(tmp_path) == []
+
+
+HARNESS = """
+import os, signal, sys
+from pathlib import Path
+from cluster.worlds.disks.mounted.messages import Record
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
+from cluster.worlds.real_time.timeline import WallTimeline
+
+async def main():
+    with PowerDisk(Path(sys.argv[1], "source"), Path(sys.argv[1], "mount")) as disk:
+        if sys.argv[2] == "stopped":
+            os.kill(disk._process.pid, signal.SIGSTOP)
+        print(flush=True)
+        if sys.argv[2] == "deadlocked":  # the daemon opens a file on its own disk
+            disk._request(Record(str(disk.mount / "file")))
+        (disk.mount / "file").touch()
+        sys.stdin.read()
+
+try:
+    WallTimeline().run(main())
+except KeyboardInterrupt:
+    sys.exit(130)
+"""
+
+
+@contextmanager
+def stuck_harness(folder: Path, how: str, *before: str) -> Iterator[subprocess.Popen[str]]:
+    """Yield a process whose main thread waits for its disk."""
+    with started(folder, [*before, sys.executable, "-c", HARNESS, str(folder), how]) as harness:
+        harness.stdout.readline()
+        time.sleep(0.5)  # until its next call is in the kernel
+        yield harness
+
+
+@pytest.mark.long("proofs", gate=["deadlocked"])
+@pytest.mark.parametrize("how", ["stopped", "deadlocked"])
+def test_ctrl_c_ends_a_harness_that_waits_for_its_disk(tmp_path, how):
+    """No signal handler runs in such a thread, and a deadlocked daemon outlasts SIGKILL."""
+    with stuck_harness(tmp_path, how) as harness:
+        interrupt(harness, tmp_path)
+
+
+@pytest.mark.long("proofs")
+@pytest.mark.parametrize("how", ["stopped", "deadlocked"])
+def test_a_stuck_daemon_ends_with_a_harness_that_is_killed(tmp_path, how):
+    """It removes its mount too."""
+    with stuck_harness(tmp_path, how) as harness:
+        harness.kill()
+        until(lambda: not disks_in(tmp_path) and not processes_of(tmp_path), 30)
+
+
+@pytest.mark.long("proofs")
+def test_the_next_run_removes_the_disk_of_a_daemon_that_a_kill_cannot_end(tmp_path):
+    """Such a daemon looks dead, and every run that asked its disk hung."""
+    with stuck_harness(tmp_path, "deadlocked") as harness:
+        [disk] = disks_in(tmp_path)
+        os.kill(disk.daemon, signal.SIGKILL)
+        until(lambda: not disk.has_daemon)
+        unmount_stale()
+
+        assert disks_in(tmp_path) == []
+        harness.wait(15)
+        until(lambda: not status_of(disk.daemon), 15)
+
+
+@pytest.mark.long("proofs")
+def test_a_stuck_disk_of_another_process_namespace_is_left_alone(tmp_path):
+    """Its daemon only looks dead, and nobody waits for its answer."""
+    (mounts := tmp_path / "mounts").mkdir()
+    with stuck_harness(mounts, "stopped", "unshare", "--pid", "--fork", "--kill-child"):
+        with PowerDisk(tmp_path / "source", tmp_path / "mount"):
+            pass
+
+        assert len(disks_in(mounts)) == 1
