@@ -205,6 +205,14 @@ def test_ctrl_c_ends_a_harness_that_waits_for_its_disk(tmp_path, how):
 
 
 @pytest.mark.long("proofs")
+def test_ctrl_c_ends_a_deadlocked_daemon_in_a_user_namespace(tmp_path):
+    """That is where the disks of a user without root are."""
+    entry = ("unshare", "--user", "--map-root-user", "--mount")
+    with stuck_harness(tmp_path, "deadlocked", *entry) as harness:
+        interrupt(harness, tmp_path)
+
+
+@pytest.mark.long("proofs")
 @pytest.mark.parametrize("how", ["stopped", "deadlocked"])
 def test_a_stuck_daemon_ends_with_a_harness_that_is_killed(tmp_path, how):
     """It removes its mount too."""
