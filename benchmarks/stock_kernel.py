@@ -53,9 +53,9 @@ EXPLORE = (
     " --run 'python3 db.py load {data}' --check 'python3 db.py verify {data} {output}'"
 )
 MEASURE_PACKETS = (
-    "python3 -m pytest /opt/reprise/tests/real/test_host_network.py"
-    " -k 'delay_holds or doubled or left_behind or without_br_netfilter"
-    " or burst or full_queue or killed_harness or daemon'"
+    "python3 -m pytest /opt/reprise/tests/real/test_{host_network,other_addresses}.py"
+    " -k 'delay_holds or doubled or left_behind or without_netem"
+    " or burst or full_queue or killed_harness or daemon or largest or smallest or other_addresses'"
 )
 
 
@@ -83,7 +83,7 @@ CASES = {
             0,
             VALID + ".*modules: sch_netem xt_NFQUEUE\n",
         ),
-        "netem": Case(f"{MEASURE_PACKETS} && modules", 0, "8 passed.*modules: sch_netem"),
+        "netem": Case(f"{MEASURE_PACKETS} && modules", 0, r"= \d+ passed.*modules: sch_netem"),
         "redis-sim": Case(SIMULATE, 0, VALID),
         "explore": Case(EXPLORE, 1, "INVALID.*db.py:29 in commit.*no sync lies between them"),
         "doctor": Case(

@@ -28,8 +28,8 @@ from cluster.worlds.linux.programs import LocalRunner
 from cluster.worlds.linux.repair_journal import ChangeLog, repair
 from cluster.worlds.network.faults import HostNetwork, NodeInterface
 from cluster.worlds.network.links_rates import has_netem, render_tree
-from cluster.worlds.network.sender_queues import SenderQueues
 from cluster.worlds.world import LinkFault
+from harness.scenario import SECONDS_MAX
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -71,8 +71,9 @@ def rules_of(lab: NamespaceLab) -> str:
     for namespace in (lab.hub, *(place.namespace for place in lab.places.values())):
         tables = run("nsenter", f"--net={namespace}", "nft", "list", "tables")
         text += "".join(line for line in tables.splitlines() if "reprise" in line)
-        rules = run("nsenter", f"--net={namespace}", "iptables-save")
-        text += "".join(line for line in rules.splitlines() if line.startswith("-A"))
+        for program in ("iptables-save", "ip6tables-save"):
+            rules = run("nsenter", f"--net={namespace}", program)
+            text += "".join(line for line in rules.splitlines() if line.startswith("-A"))
     for place in lab.places.values():
         text += run("nsenter", f"--net={place.namespace}", "tc", "qdisc", "show", "dev", "eth0")
     return text
@@ -130,6 +131,34 @@ def test_loss_is_the_share_that_was_asked_for(lab: NamespaceLab, network: HostNe
     assert 500 - 5 * 18.3 < 1500 - came < 500 + 5 * 18.3
     assert network.drops().loss["n1", "n2"] - before == 1500 - came
     assert lab.passes("n2", "n1", packets=100) == 100
+
+
+@pytest.mark.parametrize(
+    ("fault", "packets"),
+    [
+        (LinkFault(loss=1.0), 0),
+        (LinkFault(loss=1.0, delay_ns=MS), 0),
+        (LinkFault(duplication=1.0), 6),
+        (LinkFault(reordering=1.0), 3),
+        (LinkFault(delay_ns=SECONDS_MAX * 1000 * MS, jitter_ns=SECONDS_MAX * 1000 * MS), 0),
+        (LinkFault(bandwidth_bps=2**53), 3),
+    ],
+)
+def test_the_largest_rates_work(
+    lab: NamespaceLab, network: HostNetwork, fault: LinkFault, packets: int
+) -> None:
+    """They are the largest that a scenario may name."""
+    network.degrade([("n1", "n2")], fault)
+
+    assert lab.passes("n1", "n2", wait_s=0.3) == packets
+
+
+def test_the_smallest_bandwidth_works(lab: NamespaceLab, network: HostNetwork) -> None:
+    """It is less than the byte in which tc counts."""
+    network.degrade([("n1", "n2")], LinkFault(bandwidth_bps=1))
+    send_burst(lab, 50)
+
+    assert lab.passes("n1", "n2") == 0
 
 
 def test_delay_holds_each_packet_as_long(lab: NamespaceLab, network: HostNetwork) -> None:
@@ -194,14 +223,12 @@ def send_burst(lab: NamespaceLab, packets: int) -> None:
                     sender.sendto(bytes(500), receiver.getsockname())
 
 
-def test_packets_are_held_without_br_netfilter(
+def test_packets_are_held_without_netem(
     lab: NamespaceLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each sender then has its own queue, which follows it through a restart and leaves no rule."""
+    """The queue of a receiver follows it through a restart, and leaves no rule."""
     monkeypatch.setattr("cluster.worlds.network.faults.has_netem", lambda _run: False)
     with ExitStack() as undo:
-        lab.switch_br_netfilter(on=False)
-        undo.callback(lab.switch_br_netfilter, on=True)
         changes = ChangeLog(tmp_path, "run")
         network = HostNetwork(lab.places, label="each", namespace=lab.hub, changes=changes, seed=1)
         undo.callback(network.close)
@@ -211,14 +238,14 @@ def test_packets_are_held_without_br_netfilter(
         assert min(seconds for _, seconds in came) >= 0.1
         assert lab.passes("n2", "n1") == lab.passes("n1", "n3") == 3
 
-        network.move("n1", NodeInterface(address=lab.addresses["n1"], namespace=""))
-        network.move("n1", lab.places["n1"])
+        network.move("n2", NodeInterface(address=lab.addresses["n2"], namespace=""))
+        network.move("n2", lab.places["n2"])
         assert lab.passes("n1", "n2", wait_s=0.6) == 6
         network.heal()
         assert lab.passes("n1", "n2") == 3
 
     assert network.packets().doubled == 6
-    rules = run("nsenter", f"--net={lab.places['n1'].namespace}", "iptables-save")
+    rules = run("nsenter", f"--net={lab.places['n2'].namespace}", "iptables-save")
     assert "REPRISE-each" not in rules
 
 
@@ -331,8 +358,9 @@ def test_what_a_killed_harness_left_is_repaired(lab: NamespaceLab, tmp_path: Pat
 
     assert [line.partition(":")[0] for line in undone] == [
         "queue eth0",
+        "ip6tables-chain REPRISE-dead",
         "iptables-chain REPRISE-dead",
-        "nft-table ip reprise_dead",
+        "nft-table inet reprise_dead",
     ]
     assert rules_of(lab) == before
     assert lab.passes("n1", "n2") == 3
@@ -350,10 +378,7 @@ def test_a_daemon_that_exited_is_reported_and_still_cleaned_up(
     network = HostNetwork(lab.places, label="died", namespace=lab.hub, changes=changes, seed=1)
     network.cut([("n1", "n2")])
     network.degrade([("n2", "n3")], LinkFault(delay_ns=3600 * 1000 * MS, bandwidth_bps=1_000_000))
-    queue = network._queue
-    if isinstance(queue, SenderQueues):  # without br_netfilter
-        queue = queue._queues[lab.places["n2"].namespace]
-    daemon = queue._daemon
+    daemon = network._queues._queues[lab.places["n3"].namespace]._daemon
     assert daemon is not None
     daemon.kill()
     daemon.wait()
@@ -388,7 +413,7 @@ def test_a_shared_bridge_gets_no_rules(lab: NamespaceLab, tmp_path: Path, monkey
     call, entered = LocalRunner.__call__, set()
 
     def noting(runner, words, text=""):
-        if words[0].startswith(("nft", "iptables")):
+        if words[0].startswith(("nft", "iptables", "ip6tables")):
             entered.add(runner.namespace)
         assert "bridge" not in text
         return call(runner, words, text)
@@ -406,7 +431,7 @@ def test_a_shared_bridge_gets_no_rules(lab: NamespaceLab, tmp_path: Path, monkey
         silent = set(permutations(lab.addresses, 2)) - heard(lab)
 
     assert silent == {("n1", "n2"), (CLIENT, "n1"), ("n2", "n3")}
-    assert entered == {lab.places["n1"].namespace, lab.places["n2"].namespace}
+    assert entered == {place.namespace for place in lab.places.values()}
 
 
 def test_a_shut_node_holds_back_its_replies(lab: NamespaceLab, tmp_path: Path) -> None:

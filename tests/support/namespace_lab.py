@@ -11,7 +11,8 @@ import os
 import socket
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Self
 
@@ -37,8 +38,13 @@ class NamespaceLab:
         self.client = self._path(CLIENT)
         members = [*nodes, CLIENT]
         self.addresses = {name: f"10.77.0.{10 + number}" for number, name in enumerate(members)}
+        self._macs = {name: f"02:00:00:00:00:{10 + number}" for number, name in enumerate(members)}
         self.places = {
-            name: NodeInterface(address=self.addresses[name], namespace=self._path(name))
+            name: NodeInterface(
+                address=self.addresses[name],
+                namespace=self._path(name),
+                mac_address=self._macs[name],
+            )
             for name in nodes
         }
 
@@ -47,23 +53,24 @@ class NamespaceLab:
         run("ip", "netns", "add", hub)
         run("ip", "-n", hub, "link", "add", "br0", "type", "bridge")
         run("ip", "-n", hub, "address", "add", "10.77.0.254/24", "dev", "br0")
+        run("ip", "-n", hub, "link", "set", "br0", "addrgenmode", "none")
         run("ip", "-n", hub, "link", "set", "br0", "up")
         for name, address in self.addresses.items():
             own = self._name(name)
             run("ip", "netns", "add", own)
             port = f"to-{name}"
             run("ip", "-n", hub, "link", "add", port, "type", "veth", "peer", "eth0", "netns", own)
-            run("ip", "-n", hub, "link", "set", port, "master", "br0", "up")
+            run("ip", "-n", hub, "link", "set", port, "addrgenmode", "none", "master", "br0", "up")
             run("ip", "-n", own, "address", "add", f"{address}/24", "dev", "eth0")
-            run("ip", "-n", own, "link", "set", "eth0", "up")
-        self.switch_br_netfilter(on=True)
+            device = ("eth0", "address", self._macs[name], "addrgenmode", "none")
+            run("ip", "-n", own, "link", "set", *device, "up")
+            run("ip", "-n", own, "link", "set", "lo", "up")
         return self
 
-    def switch_br_netfilter(self, *, on: bool) -> None:
-        """Let iptables see the lab's bridge or not, if the module is loaded."""
-        switch = Path("/proc/sys/net/bridge/bridge-nf-call-iptables")
-        if switch.exists():
-            run("nsenter", f"--net={self.hub}", "sh", "-c", f"echo {on:d} > {switch}")
+    def add_address(self, name: str, address: str) -> None:
+        """Give a node or the client a further address, such as 10.77.0.100/24."""
+        at_once = ["nodad"] if ":" in address else []
+        run("ip", "-n", self._name(name), "address", "add", address, "dev", "eth0", *at_once)
 
     def __exit__(self, *_: object) -> None:
         for name in [*self.addresses, "hub"]:
@@ -73,15 +80,21 @@ class NamespaceLab:
         """A socket in the namespace of a node or the client, bound to its address and a
         free port.
         """
-        with Path("/proc/self/ns/net").open() as own, Path(self._path(name)).open() as other:
-            _enter(other.fileno())
-            try:
-                made = socket.socket(socket.AF_INET, kind)
-            finally:
-                _enter(own.fileno())
+        with self.inside(name):
+            made = socket.socket(socket.AF_INET, kind)
         made.bind((self.addresses[name], 0))
         made.settimeout(2.0)
         return made
+
+    @contextmanager
+    def inside(self, name: str) -> Iterator[None]:
+        """Move this thread into the namespace of a node or the client."""
+        with Path("/proc/self/ns/net").open() as own, Path(self._path(name)).open() as other:
+            _enter(other.fileno())
+            try:
+                yield
+            finally:
+                _enter(own.fileno())
 
     def passes(self, source: str, target: str, *, packets: int = 3, wait_s: float = 0.1) -> int:
         """Send packets from one to the other; how many came."""

@@ -24,6 +24,7 @@ _TIMEOUT_S = 30.0
 PACKAGES = {
     **dict.fromkeys(("ip", "ss", "tc"), "iproute2"),
     **dict.fromkeys(("iptables", "iptables-restore", "iptables-save"), "iptables"),
+    **dict.fromkeys(("ip6tables", "ip6tables-restore", "ip6tables-save"), "iptables"),
     **dict.fromkeys(("nsenter", "unshare"), "util-linux"),
     "nft": "nftables",
 }

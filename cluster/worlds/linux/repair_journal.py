@@ -28,7 +28,7 @@ ROOT_QDISC = "7e57:"
 """The handle of every root queue that we add to a device; queues with other handles are
 left alone.
 """
-_OF_A_NETWORK = ("iptables-chain", "nft-table", "queue")
+_OF_A_NETWORK = ("ip6tables-chain", "iptables-chain", "nft-table", "queue")
 
 
 class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -194,13 +194,14 @@ def _remove_table(change: Change, here: LocalRunner) -> None:
 
 def _remove_chain(change: Change, here: LocalRunner) -> None:
     """Remove the jump to a chain of iptables' mangle table, and the chain, if they are there."""
-    rules = here(["iptables-save", "-t", "mangle"]).splitlines()
+    program = change.kind.removesuffix("-chain")
+    rules = here([f"{program}-save", "-t", "mangle"]).splitlines()
     for rule in rules:
         if rule.startswith("-A ") and rule.endswith(f" -j {change.name}"):
-            here(["iptables", "-w", "-t", "mangle", "-D", *rule.split()[1:]])
+            here([program, "-w", "-t", "mangle", "-D", *rule.split()[1:]])
     if any(rule.startswith(f":{change.name} ") for rule in rules):
-        here(["iptables", "-w", "-t", "mangle", "-F", change.name])
-        here(["iptables", "-w", "-t", "mangle", "-X", change.name])
+        here([program, "-w", "-t", "mangle", "-F", change.name])
+        here([program, "-w", "-t", "mangle", "-X", change.name])
 
 
 def _remove_queue(change: Change, here: LocalRunner) -> None:
@@ -264,6 +265,7 @@ _UNDO: dict[str, Callable[[Change, LocalRunner], None]] = {
     "control-group": _remove_group,
     "file": _remove_file,
     "folder": _remove_folder,
+    "ip6tables-chain": _remove_chain,
     "iptables-chain": _remove_chain,
     "kernel-file": _restore_file,
     "mount": _unmount,

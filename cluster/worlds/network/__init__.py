@@ -1,4 +1,4 @@
 """Partitions and bad links between real nodes; start with `faults`.
 
-Delays use netem, or a packet queue where the kernel lacks it.
+`link_plan` says which tool makes which fault.
 """

@@ -1,10 +1,8 @@
 """`HostNetwork`: all network faults between nodes that are joined by a bridge of this host.
 
-It keeps the current cuts and bad links and applies each with the right tool: cuts and plain loss
-with an nft table at each node (`node_tables`), delay, jitter and duplication with netem or
-`packet_queue`, bandwidth with queues at the sender's device (`links_rates`). Changes are recorded
-before they are made, and undone by `heal` and `close`. Methods block for 10 to 100 ms: call them
-from a thread.
+It keeps the current cuts and bad links, and applies each with the tool that `link_plan` names.
+Changes are recorded before they are made, and undone by `heal` and `close`. Methods block for 10 to
+100 ms: call them from a thread.
 """
 
 from __future__ import annotations
@@ -15,21 +13,14 @@ from contextlib import ExitStack, suppress
 import msgspec
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner
+from cluster.worlds.linux.programs import LocalRunner, missing_programs
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.network.links import Drops, Matrix
-from cluster.worlds.network.links_rates import (
-    has_netem,
-    is_held,
-    overtakable,
-    queue_drops,
-    shape,
-    uses_netem,
-)
+from cluster.worlds.network.link_plan import Equipment, LinkPlan, only_loss
+from cluster.worlds.network.links import Drops
+from cluster.worlds.network.links_rates import has_netem, is_held, queue_drops, shape
+from cluster.worlds.network.node_queues import NodeQueues
 from cluster.worlds.network.node_tables import NodeTables
-from cluster.worlds.network.packet_queue import PacketQueue, iptables_sees_bridges
 from cluster.worlds.network.packet_queue_daemon import Counts
-from cluster.worlds.network.sender_queues import SenderQueues
 from cluster.worlds.network.silence import Silence
 from cluster.worlds.world import LinkFault
 
@@ -47,6 +38,8 @@ class NodeInterface(msgspec.Struct, frozen=True, kw_only=True):
     address: str
     namespace: str
     device: str = "eth0"
+    mac_address: str = ""
+    """Tells the node's packets if their source is another address."""
 
 
 class HostNetwork:
@@ -70,12 +63,9 @@ class HostNetwork:
         self._changes = changes
         self._namespace = namespace
         self._tables = NodeTables(f"reprise_{label}", changes)
-        self._queue = (
-            PacketQueue(label, namespace, changes, seed=seed)
-            if namespace and iptables_sees_bridges(namespace)
-            else SenderQueues(label, self._namespaces, changes, seed=seed)
-        )
+        self._queues = NodeQueues(label, changes, seed=seed)
         self._netem = has_netem(LocalRunner())
+        self._has_iptables = not missing_programs(["iptables"])
         self._cut: tuple[Link, ...] = ()
         self._shut: tuple[str, ...] = ()
         self._faults: dict[Link, LinkFault] = {}
@@ -90,6 +80,8 @@ class HostNetwork:
         """Drop all packets from first to second node of each link; replaces earlier cuts."""
         self._cut = tuple(links)
         self._apply_tables()
+        if self._faults:
+            self._apply_queues()
 
     def cut_clients(self, nodes: Sequence[str]) -> None:
         """Drop all packets between `nodes` and clients; replaces earlier such cuts."""
@@ -98,15 +90,16 @@ class HostNetwork:
 
     def degrade(self, links: Sequence[Link], fault: LinkFault) -> None:
         """Apply `fault` to these links; other bad links stay as they are."""
-        self._faults |= dict.fromkeys(links, overtakable(fault))
+        self._faults |= dict.fromkeys(links, fault)
         self._apply_tables()
-        self._apply_queue()
+        self._apply_queues()
         self._apply_rates()
 
     def silence_of(self, node: str) -> Silence:
         """Return what keeps `node` silent while it has no power; there must be other nodes."""
-        peers = [place.address for name, place in self._nodes.items() if name != node]
-        return Silence(self._nodes[node].namespace, peers)
+        peers = [place for name, place in self._nodes.items() if name != node]
+        macs = [place.mac_address for place in peers if place.mac_address]
+        return Silence(self._nodes[node].namespace, [place.address for place in peers], macs)
 
     def move(self, node: str, place: NodeInterface) -> None:
         """Give a node another interface, and apply its faults there."""
@@ -114,14 +107,14 @@ class HostNetwork:
         self._apply_tables()
         self._shaped.pop(node, None)
         if self._faults:
-            self._apply_queue()
+            self._apply_queues()
             self._apply_rates()
 
     def heal(self) -> None:
         """Undo all faults; counts are kept."""
         self._cut, self._shut, self._faults = (), (), {}
         self._apply_tables()
-        self._apply_queue()
+        self._apply_queues()
         self._apply_rates()
 
     def drops(self) -> Drops:
@@ -147,7 +140,7 @@ class HostNetwork:
         return found
 
     def packets(self) -> Counts:
-        return self._queue.counts()
+        return self._queues.counts()
 
     def swallowed(self) -> dict[str, int]:
         """Return the drops on ``links`` and to and from ``clients`` since the last call."""
@@ -170,48 +163,39 @@ class HostNetwork:
         with ExitStack() as each:
             for node in [*self._shaped]:
                 each.callback(self._changes.undo, self._shaped.pop(node))
-            each.callback(self._queue.close)
+            each.callback(self._queues.close)
             each.callback(self._tables.apply, {})
 
-    def _apply_tables(self) -> None:
-        matrix = Matrix(
-            addresses={name: place.address for name, place in self._nodes.items()},
+    def _plan(self) -> LinkPlan:
+        host = Equipment(has_netem=self._netem, has_iptables=self._has_iptables)
+        return LinkPlan(
+            addresses={node: place.address for node, place in self._nodes.items()},
+            equipment={
+                node: msgspec.structs.replace(host, mac_address=place.mac_address)
+                for node, place in self._nodes.items()
+            },
             cut=self._cut,
             shut=self._shut,
-            loss={link: fault.loss for link, fault in self._faults.items() if only_loss(fault)},
+            faults=self._faults,
         )
-        parts = {
-            place.namespace: matrix.at_node(node)
+
+    def _namespaces(self) -> dict[str, str]:
+        """Return the node of each namespace that exists."""
+        return {
+            place.namespace: node
             for node, place in self._nodes.items()
             if LocalRunner(place.namespace).is_elsewhere()
         }
+
+    def _apply_tables(self) -> None:
+        matrix = self._plan().matrix()
+        parts = {path: matrix.at_node(node) for path, node in self._namespaces().items()}
         if self._namespace:
             parts[self._namespace] = matrix.at_clients()
         self._tables.apply(parts)
 
-    def _apply_queue(self) -> None:
-        self._queue.apply(
-            {
-                (place.address, target): fault
-                for node, place in self._nodes.items()
-                for target, fault in self._sent_by(node).items()
-                if is_held(fault) and not self._uses_netem(node)
-            }
-        )
-
-    def _namespaces(self) -> dict[str, str]:
-        return {place.address: place.namespace for place in self._nodes.values()}
-
-    def _sent_by(self, node: str) -> dict[str, LinkFault]:
-        """Return the faults of what `node` sends: address of the peer -> fault."""
-        return {
-            self._nodes[target].address: fault
-            for (source, target), fault in self._faults.items()
-            if source == node
-        }
-
-    def _uses_netem(self, node: str) -> bool:
-        return self._netem and uses_netem(self._sent_by(node))
+    def _apply_queues(self) -> None:
+        self._queues.apply(self._plan(), self._namespaces())
 
     def _count_queue_drops(self, node: str, *, with_held: bool = False) -> None:
         place = self._nodes[node]
@@ -219,14 +203,9 @@ class HostNetwork:
         self._queue_drops[node] = max(count, self._queue_drops.get(node, 0))  # it may have exited
 
     def _apply_rates(self) -> None:
+        plan = self._plan()
         for node, place in self._nodes.items():
-            netem = self._uses_netem(node)
-            faults = {
-                address: fault
-                for address, fault in self._sent_by(node).items()
-                if fault.bandwidth_bps or (netem and is_held(fault))
-            }
-            self._apply_rates_of(node, place, faults, netem=netem)
+            self._apply_rates_of(node, place, plan.shaped_at(node), netem=plan.uses_netem(node))
 
     def _apply_rates_of(
         self, node: str, place: NodeInterface, faults: dict[str, LinkFault], *, netem: bool
@@ -254,8 +233,3 @@ class HostNetwork:
 
 def _neighbours(run: LocalRunner) -> list[str]:
     return run(["cat", "/proc/net/arp"]).split()
-
-
-def only_loss(fault: LinkFault) -> bool:
-    """Return whether the fault is plain loss, which `links_table` can do."""
-    return fault.loss > 0 and not is_held(fault)

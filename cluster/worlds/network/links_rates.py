@@ -17,14 +17,15 @@ from collections.abc import Mapping
 import msgspec
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import Runner, missing_programs
+from cluster.worlds.linux.programs import Runner
 from cluster.worlds.linux.repair_journal import ROOT_QDISC
+from cluster.worlds.network.packet_queue_fates import QUEUE_PACKETS
 from cluster.worlds.world import LinkFault
 
 _FULL_SPEED_BPS = 32_000_000_000
 _BURST_BYTES = 16_384
-_QUEUE_PACKETS = 1000
-"""Packets that may wait for bandwidth."""
+_RATE_MIN_BPS = 8
+"""tc counts a rate in bytes."""
 _DELAYED_PACKETS_MAX = 65_536
 _SMALL_PACKET_BITS = 64 * 8
 _NETEM_DELAY_MAX_NS = 270_000_000_000
@@ -56,7 +57,7 @@ def overtakable(fault: LinkFault) -> LinkFault:
     return msgspec.structs.replace(fault, delay_ns=_OVERTAKEN_NS)
 
 
-def uses_netem(faults: Mapping[str, LinkFault]) -> bool:
+def uses_netem(faults: Mapping[str, LinkFault], *, has_iptables: bool = True) -> bool:
     """Return whether netem can do `faults` (peer address -> fault) at one device.
 
     Current kernels refuse a second netem queue at a device if one of them duplicates packets (Linux
@@ -66,7 +67,7 @@ def uses_netem(faults: Mapping[str, LinkFault]) -> bool:
     held = [fault for fault, _ in _classes(faults) if is_held(fault)]
     refused = len(held) > 1 and any(fault.duplication for fault in held)
     refused |= any(fault.delay_ns + fault.jitter_ns > _NETEM_DELAY_MAX_NS for fault in held)
-    return not refused or bool(missing_programs(["iptables"]))
+    return not refused or not has_iptables
 
 
 def _classes(faults: Mapping[str, LinkFault]) -> list[tuple[LinkFault, list[str]]]:
@@ -94,7 +95,7 @@ def render_tree(device: str, faults: Mapping[str, LinkFault], *, netem: bool) ->
     lines = [f"qdisc add dev {device} root handle {ROOT_QDISC} htb"]
     for number, (fault, addresses) in enumerate(_classes(faults), 0x10):
         child = f"{ROOT_QDISC}{number:x}"
-        rate = fault.bandwidth_bps or _FULL_SPEED_BPS
+        rate = max(fault.bandwidth_bps or _FULL_SPEED_BPS, _RATE_MIN_BPS)
         lines += [
             (
                 f"class add dev {device} parent {ROOT_QDISC} classid {child} htb rate {rate}bit "
@@ -109,9 +110,9 @@ def render_tree(device: str, faults: Mapping[str, LinkFault], *, netem: bool) ->
             ),
         ]
         if netem and is_held(fault):
-            queue = f"netem {_netem(fault)} limit {_QUEUE_PACKETS + _delayed_packets(fault)}"
+            queue = f"netem {_netem(fault)} limit {QUEUE_PACKETS + _delayed_packets(fault)}"
         else:
-            queue = f"pfifo limit {_QUEUE_PACKETS}"
+            queue = f"pfifo limit {QUEUE_PACKETS}"
         lines.append(f"qdisc add dev {device} parent {child} handle {number:x}: {queue}")
     return "\n".join([*lines, ""])
 

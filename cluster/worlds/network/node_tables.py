@@ -57,7 +57,7 @@ class NodeTables:
 
     def _load(self, path: str, matrix: Matrix) -> None:
         table = self._tables.setdefault(
-            path, LinksTable(self._name, LocalRunner(path), family="ip")
+            path, LinksTable(self._name, LocalRunner(path), family="inet")
         )
         self._changes.open(table.change(path))
         table.apply(matrix)

@@ -1,10 +1,7 @@
-"""Delayed, lost, duplicated and reordered packets, on kernels without netem.
+"""Delayed, lost, duplicated and reordered packets, where netem cannot make them (`link_plan`).
 
-A chain in iptables' mangle table has one rule for each bad link; it is replaced in one transaction,
-and other packets never leave the kernel. It is called from ``FORWARD`` if the nodes are joined by a
-bridge of the run's own, or from ``OUTPUT`` if a node runs on this host. A bridge passes frames
-to iptables only if br_netfilter is on; without it `sender_queues` has a queue at each node. With
-netem `links_rates` does all this.
+A chain in the mangle table of iptables, and one in that of ip6tables, hand the packets of bad links
+to a daemon. Each is replaced in one transaction, and other packets never leave the kernel.
 """
 
 from __future__ import annotations
@@ -13,7 +10,8 @@ import os
 import subprocess
 import sys
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import ExitStack, suppress
+from functools import cache
 from typing import Literal
 from zlib import crc32
 
@@ -23,26 +21,21 @@ from cluster.decoding import prepared
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.programs import LocalRunner, elevation, in_namespace, module_path
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.network.packet_queue_daemon import DOUBLE_MARK, Counts, Order
+from cluster.worlds.network.packet_queue_daemon import Counts, Order
+from cluster.worlds.network.packet_queue_duplicates import DOUBLE_MARK
+from cluster.worlds.network.packet_queue_fates import OTHER_ADDRESSES, AddressLink, Receiver
 from cluster.worlds.world import LinkFault
 
-_BRIDGE_SWITCH = "/proc/sys/net/bridge/bridge-nf-call-iptables"
+__all__ = ["AddressLink", "Hook", "PacketQueue", "render_rules", "report_gap"]
+
 _END_S = 5.0
+_FINDS_NEIGHBOURS = ("neighbour-solicitation", "neighbour-advertisement")
 
-AddressLink = tuple[str, str]
-Hook = Literal["FORWARD", "OUTPUT", "POSTROUTING"]
-
-
-def iptables_sees_bridges(namespace: str) -> bool:
-    """Return whether br_netfilter is loaded, and switched on in this network namespace."""
-    try:
-        return LocalRunner(namespace)(["cat", _BRIDGE_SWITCH]).strip() == "1"
-    except WorldFailed:
-        return False
+Hook = Literal["FORWARD", "OUTPUT", "POSTROUTING", "PREROUTING"]
 
 
 class PacketQueue:
-    """One daemon and one chain of rules.
+    """One daemon and its rules.
 
     `namespace` is the network namespace of the nodes' bridge or of the node (``""``: our own).
     """
@@ -61,30 +54,46 @@ class PacketQueue:
         self._chain = f"REPRISE-{label}"
         self._here = LocalRunner(namespace)
         self._changes = changes
-        self._change = Change("iptables-chain", self._chain, namespace)
+        self._rules: dict[str, str] = {}
+        """``iptables`` or ``ip6tables`` -> the rules of its chain."""
         self._seed = seed
         self._number = 1024 + crc32(f"{os.getpid()}/{label}".encode()) % 60_000
         """The queue's number, one of 65,536. The daemon fails if another process has bound it."""
         self._daemon: subprocess.Popen[bytes] | None = None
         self._counts = Counts()
+        self.gap = ""
+        """Which packets this host cannot queue, and why."""
 
-    def apply(self, faults: Mapping[AddressLink, LinkFault]) -> None:
-        """Apply `faults` to packets between these IPv4 addresses. Raises WorldFailed."""
+    def apply(
+        self, faults: Mapping[AddressLink, LinkFault], receiver: Receiver | None = None
+    ) -> None:
+        """Apply `faults`; see `Order`. Raises WorldFailed.
+
+        Most programs send nothing to other addresses. If only these are asked for and the host
+        cannot do it, that is a `gap`.
+        """
         if self._daemon is None:
-            if not faults:
+            is_needed = any(target != OTHER_ADDRESSES for _, target in faults)
+            if not faults or (self.gap and not is_needed):
                 return
             try:
                 self._start()
-            except WorldFailed:
+            except WorldFailed as failure:
                 with suppress(WorldFailed):
                     self.close()  # so that the run can go on without such faults
-                raise
-        order = Order([(source, target, fault) for (source, target), fault in faults.items()])
+                if is_needed:
+                    raise
+                self.gap = f"multicasts, broadcasts and packets to added addresses: {failure}"
+                return
+        order = Order([(*link, fault) for link, fault in faults.items()], receiver)
         self._counts = self._send_order(order)
         self._order = order
-        self._here(
-            ["iptables-restore", "--noflush"], render_rules(self._chain, self._number, faults)
-        )
+        for program, present in self._rules.items():
+            is_ipv6 = program == "ip6tables"
+            rules = render_rules(self._chain, self._number, faults, receiver, is_ipv6=is_ipv6)
+            if rules != present:
+                self._here([f"{program}-restore", "--noflush"], rules)
+                self._rules[program] = rules
 
     def counts(self) -> Counts:
         """Return the counts of the daemon. Raises WorldFailed if it has exited."""
@@ -99,15 +108,21 @@ class PacketQueue:
         second call does nothing.
         """
         try:
-            self._changes.undo(self._change)
-            self.counts()
+            with ExitStack() as each:
+                each.callback(self.counts)
+                while self._rules:
+                    each.callback(self._changes.undo, self._change(self._rules.popitem()[0]))
         finally:
             daemon, self._daemon = self._daemon, None
             if daemon is not None:
                 _end(daemon)
 
     def _start(self) -> None:
-        self._here(["iptables-save", "-t", "mangle"])  # without it nothing could be undone
+        self._add_chain("iptables")
+        try:
+            self._add_chain("ip6tables")
+        except WorldFailed as failure:
+            self.gap = f"packets of IPv6: {failure}"
         words = [
             *elevation(),
             "env",
@@ -127,9 +142,16 @@ class PacketQueue:
         )
         self._order = Order([])
         self._send_order(self._order)
-        self._changes.open(self._change)
-        self._here(["iptables-restore", "--noflush"], render_rules(self._chain, self._number, {}))
-        self._here(["iptables", "-w", "-t", "mangle", "-I", self._hook, "-j", self._chain])
+
+    def _add_chain(self, program: str) -> None:
+        self._here([f"{program}-save", "-t", "mangle"])  # without it nothing could be undone
+        self._changes.open(self._change(program))
+        self._rules[program] = ""
+        script = f"*mangle\n:{self._chain} - [0:0]\n-I {self._hook} -j {self._chain}\nCOMMIT\n"
+        self._here([f"{program}-restore", "--noflush"], script)
+
+    def _change(self, program: str) -> Change:
+        return Change(f"{program}-chain", self._chain, self._here.namespace)
 
     def _send_order(self, order: Order) -> Counts:
         daemon = self._daemon
@@ -157,11 +179,38 @@ def _end(daemon: subprocess.Popen[bytes]) -> None:
         daemon.communicate()
 
 
-def render_rules(chain: str, queue: int, faults: Mapping[AddressLink, LinkFault]) -> str:
-    """Return the text for ``iptables-restore --noflush`` that replaces the rules of `chain`."""
-    rules = [
-        f"-A {chain} -s {source}/32 -d {target}/32 -m mark ! --mark {DOUBLE_MARK:#x}"
-        f" -j NFQUEUE --queue-num {queue} --queue-bypass"
-        for source, target in faults
-    ]
-    return "\n".join(["*mangle", f":{chain} - [0:0]", *rules, "COMMIT", ""])
+@cache
+def report_gap(gap: str) -> None:
+    """Tell the user of a `PacketQueue.gap`, once."""
+    if gap:
+        sys.stderr.write(f"reprise: bad links do not delay, duplicate or slow down {gap}\n")
+
+
+def render_rules(
+    chain: str,
+    queue: int,
+    faults: Mapping[AddressLink, LinkFault],
+    receiver: Receiver | None = None,
+    *,
+    is_ipv6: bool = False,
+) -> str:
+    """Return the text for ``iptables-restore --noflush`` that replaces the rules of `chain`.
+
+    They take the same packets for a link as those of `links`.
+    """
+    to_queue = f"-m mark ! --mark {DOUBLE_MARK:#x} -j NFQUEUE --queue-num {queue} --queue-bypass"
+    direct = [link for link in faults if link[1] != OTHER_ADDRESSES and not is_ipv6]
+    rules = [f"-s {source}/32 -d {target}/32 {to_queue}" for source, target in direct]
+    if receiver is not None and faults:
+        frames = {one: f"-m mac --mac-source {mac}" for one, mac in receiver.nodes.items() if mac}
+        senders = [source for source, target in faults if target == OTHER_ADDRESSES]
+        rules.append("-i lo -j RETURN")
+        if is_ipv6:
+            rules += [f"-p icmpv6 --icmpv6-type {kind} -j RETURN" for kind in _FINDS_NEIGHBOURS]
+        else:
+            rules += [f"-d {to}/32 {frames[one]} {to_queue}" for one, to in direct if one in frames]
+            rules += [f"-d {address}/32 -j RETURN" for address in receiver.nodes]
+            rules += [f"-s {source}/32 {to_queue}" for source in senders]
+        rules += [f"{frames[source]} {to_queue}" for source in senders if source in frames]
+    lines = [f"-A {chain} {rule}" for rule in rules]
+    return "\n".join(["*mangle", f":{chain} - [0:0]", *lines, "COMMIT", ""])

@@ -2,10 +2,9 @@
 
 Start it with CAP_NET_ADMIN: ``python -m cluster.worlds.network.packet_queue_daemon QUEUE SEED``. It
 binds a netfilter queue, lets `packet_queue_fates` decide what happens to each packet, and accepts
-delayed packets when they are due. Duplicates are sent through a raw socket, with a mark that keeps
-them out of the queue. Orders are lines of JSON on standard input, each answered with a line of
-counts. At the end of input the daemon releases all held packets and exits. If it is killed, packets
-pass unchanged: the rules say ``--queue-bypass``.
+delayed packets when they are due. Orders are lines of JSON on standard input, each answered with a
+line of counts. At the end of input the daemon releases all held packets and exits. If it is killed,
+packets pass unchanged: the rules say ``--queue-bypass``.
 """
 
 from __future__ import annotations
@@ -20,7 +19,14 @@ from collections.abc import Sequence
 import msgspec
 
 from cluster.decoding import prepared
-from cluster.worlds.network.packet_queue_fates import DelayQueue, fate_of
+from cluster.worlds.network.packet_queue_duplicates import DOUBLE_MARK, send_duplicate
+from cluster.worlds.network.packet_queue_fates import (
+    AddressLink,
+    DelayQueue,
+    Receiver,
+    Wire,
+    fate_of,
+)
 from cluster.worlds.network.packet_queue_netlink import (
     NETLINK_NETFILTER,
     QueuedPacket,
@@ -31,20 +37,23 @@ from cluster.worlds.network.packet_queue_netlink import (
 )
 from cluster.worlds.world import LinkFault
 
-DOUBLE_MARK = 0x7E57
-"""The mark of duplicates, which the rules do not queue again."""
+__all__ = ["DOUBLE_MARK", "RECEIVE_BYTES", "Counts", "Order", "main", "open_queue"]
 
 RECEIVE_BYTES = 1 << 17
 _SOCKET_BYTES = 8 << 20
 _SOL_NETLINK, _NO_ENOBUFS = 270, 5
 _BURST = 256
 """Packets read from the queue before due ones are released."""
+_WAIT_MAX_S = 3600.0
+"""epoll refuses a timeout of some weeks."""
 
 
 class Order(msgspec.Struct, frozen=True):
     """The faults from now on: (source address, target address, fault). Other packets pass."""
 
     faults: list[tuple[str, str, LinkFault]]
+    receiver: Receiver | None = None
+    """Without it, only packets between exactly these addresses belong to a link."""
 
 
 class Counts(msgspec.Struct):
@@ -62,22 +71,21 @@ class Counts(msgspec.Struct):
 
 
 class _Duplicate(msgspec.Struct, frozen=True):
-    content: bytes
-    target: str
+    packet: QueuedPacket
+    link: AddressLink
 
 
 class _Daemon:
     def __init__(self, queue: int, seed: int) -> None:
         self._queue = queue
         self._seed = seed
-        self._faults: dict[tuple[str, str], LinkFault] = {}
-        self._numbers: dict[tuple[str, str], int] = {}
+        self._faults: dict[AddressLink, LinkFault] = {}
+        self._receiver: Receiver | None = None
+        self._numbers: dict[AddressLink, int] = {}
+        self._wires: dict[AddressLink, Wire] = {}
         self._counts = Counts()
         self._held: DelayQueue[int | _Duplicate] = DelayQueue()
         self._queue_socket = open_queue(queue)
-        self._raw = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
-        self._raw.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DOUBLE_MARK)
-        self._raw.setblocking(False)
         self._input = b""
 
     def run(self) -> None:
@@ -87,10 +95,8 @@ class _Daemon:
             selector.register(sys.stdin.fileno(), selectors.EVENT_READ)
             while True:
                 wait_ns = self._held.wait_ns(time.monotonic_ns())
-                ready = [
-                    key.fileobj
-                    for key, _ in selector.select(None if wait_ns is None else wait_ns / 1e9)
-                ]
+                wait_s = _WAIT_MAX_S if wait_ns is None else min(wait_ns / 1e9, _WAIT_MAX_S)
+                ready = [key.fileobj for key, _ in selector.select(wait_s)]
                 if self._queue_socket in ready:
                     self._read_queue()
                 self._release_due(time.monotonic_ns())
@@ -106,6 +112,8 @@ class _Daemon:
         for line in lines:
             order = msgspec.json.decode(line, type=prepared(Order))
             self._faults = {(source, target): fault for source, target, fault in order.faults}
+            self._receiver = order.receiver
+            self._wires = {link: one for link, one in self._wires.items() if link in self._faults}
             sys.stdout.buffer.write(msgspec.json.encode(self._counts) + b"\n")
             sys.stdout.flush()
         return bool(data)
@@ -127,35 +135,43 @@ class _Daemon:
         counts = self._counts
         counts.seen += 1
         link = addresses_of(packet.content)
+        if self._receiver is not None:
+            link = self._receiver.link_of(*link, packet.mac_address)
         fault = self._faults.get(link)
         if fault is None:
             self._release(packet.number)
             return
         number = self._numbers[link] = self._numbers.get(link, 0) + 1
         fate = fate_of(fault, self._seed, f"{link[0]}>{link[1]}", number)
-        if not fate.delays_ns:
+        through_ns: int | None = now_ns
+        if fate.delays_ns and fault.bandwidth_bps:
+            wire = self._wires.setdefault(link, Wire())
+            through_ns = wire.carry(len(packet.content), fault.bandwidth_bps, now_ns)
+        if not fate.delays_ns or through_ns is None:
             counts.lost += 1
             self._queue_socket.send(verdict(self._queue, packet.number, accept=False))
             return
         counts.overtaking += fate.overtakes
         counts.delayed += fate.delays_ns[0] > 0
-        self._held.hold(now_ns + fate.delays_ns[0], packet.number)
+        self._held.hold(through_ns + fate.delays_ns[0], packet.number)
         for delay_ns in fate.delays_ns[1:]:
             counts.doubled += 1
-            self._held.hold(now_ns + delay_ns, _Duplicate(packet.content, link[1]))
+            self._held.hold(through_ns + delay_ns, _Duplicate(packet, link))
 
     def _release_due(self, now_ns: int) -> None:
         for item in self._held.due(now_ns):
             self._release(item)
 
     def _release(self, item: int | _Duplicate) -> None:
-        if isinstance(item, _Duplicate):
+        if not isinstance(item, _Duplicate):
+            self._queue_socket.send(verdict(self._queue, item, accept=True))
+        elif item.link not in self._faults:  # it may have been cut meanwhile
+            self._counts.gone += 1
+        else:
             try:
-                self._raw.sendto(item.content, (item.target, 0))
+                send_duplicate(item.packet, self._receiver.address if self._receiver else "")
             except OSError:
                 self._counts.gone += 1
-        else:
-            self._queue_socket.send(verdict(self._queue, item, accept=True))
 
 
 def open_queue(queue: int) -> socket.socket:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import heapq
 import struct
+from collections import deque
 from hashlib import blake2b
 from typing import Generic, TypeVar
 
@@ -19,9 +20,30 @@ import msgspec
 from cluster.worlds.world import LinkFault
 
 Item = TypeVar("Item")
+AddressLink = tuple[str, str]
+"""The IPv4 addresses of two nodes. The second may be `OTHER_ADDRESSES`."""
+OTHER_ADDRESSES = "*"
+"""Stands for all destinations but the receiver's own address."""
+QUEUE_PACKETS = 1000
+"""Packets that may wait for bandwidth."""
 
 _DRAWS = struct.Struct(">5Q")
 _STEPS = 1 << 64
+
+
+class Receiver(msgspec.Struct, frozen=True):
+    """The address of the node at which a queue is, and the MAC address (or ``""``) for the address
+    of each node.
+    """
+
+    address: str
+    nodes: dict[str, str]
+
+    def link_of(self, source: str, target: str, mac_address: str) -> AddressLink:
+        """Return the link of a packet that has arrived. Its sender is found as in `links`."""
+        if source not in self.nodes:
+            source = next((one for one, mac in self.nodes.items() if mac == mac_address), "")
+        return source, target if target == self.address else OTHER_ADDRESSES
 
 
 class Fate(msgspec.Struct, frozen=True):
@@ -50,6 +72,23 @@ def fate_of(fault: LinkFault, seed: int, link: str, number: int) -> Fate:
 def _share(max_ns: int, draw: int) -> int:
     """Map a 64-bit `draw` to [0, `max_ns`], uniformly."""
     return (max_ns + 1) * draw >> 64
+
+
+class Wire:
+    """A link with a limit of bandwidth, which carries one packet after the other."""
+
+    def __init__(self) -> None:
+        self._ends_ns: deque[int] = deque()
+
+    def carry(self, size: int, bandwidth_bps: int, now_ns: int) -> int | None:
+        """Return when `size` further bytes are through; None if too many packets are waiting."""
+        while self._ends_ns and self._ends_ns[0] <= now_ns:
+            self._ends_ns.popleft()
+        if len(self._ends_ns) >= QUEUE_PACKETS:
+            return None
+        begin_ns = self._ends_ns[-1] if self._ends_ns else now_ns
+        self._ends_ns.append(begin_ns + 8 * size * 1_000_000_000 // bandwidth_bps)
+        return self._ends_ns[-1]
 
 
 class DelayQueue(Generic[Item]):

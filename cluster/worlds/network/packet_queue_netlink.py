@@ -23,7 +23,7 @@ _CFG_COMMAND, _CFG_PARAMETERS, _CFG_LENGTH, _CFG_MASK, _CFG_FLAGS = 1, 2, 3, 4, 
 _BIND = 1
 _COPY_PACKET = 2
 _FAIL_OPEN = 1
-_PACKET_HEADER, _VERDICT_HEADER, _PAYLOAD = 1, 2, 10
+_PACKET_HEADER, _VERDICT_HEADER, _IN_DEVICE, _MAC_ADDRESS, _PAYLOAD = 1, 2, 5, 9, 10
 _DROP, _ACCEPT = 0, 1
 
 _message = struct.Struct("=IHHII")
@@ -40,6 +40,9 @@ class QueuedPacket(msgspec.Struct, frozen=True):
 
     number: int
     content: bytes
+    device: int = 0
+    mac_address: str = ""
+    """The index of the device at which it has arrived, and the sender of its frame."""
 
 
 def configuration(queue: int) -> list[bytes]:
@@ -76,7 +79,9 @@ def read_packets(data: bytes) -> Iterator[QueuedPacket]:
         elif kind == _MSG_PACKET:
             attributes = dict(_attributes(body[_subject.size :]))
             (packet,) = struct.unpack_from(">I", attributes[_PACKET_HEADER])
-            yield QueuedPacket(packet, attributes.get(_PAYLOAD, b""))
+            device = int.from_bytes(attributes.get(_IN_DEVICE, b""), "big")
+            mac_address = attributes.get(_MAC_ADDRESS, b"")[4:10].hex(":")  # after its length
+            yield QueuedPacket(packet, attributes.get(_PAYLOAD, b""), device, mac_address)
         at += length + 3 & ~3
 
 

@@ -18,10 +18,11 @@ from cluster.worlds.network.links import render_removal
 
 _TABLE = "reprise_power"
 _RULES = """
-table ip {table} {{
+table inet {table} {{
   chain arriving {{
     type filter hook input priority 0;
     ip saddr {{ {peers} }} drop
+    {frames}
   }}
   chain leaving {{
     type filter hook postrouting priority 0;
@@ -49,25 +50,33 @@ def why_not_silent() -> str:
     """
     if missing := missing_programs(["nft", "ss", "unshare"]):
         return f"{_NOT_SILENT}: {not_installed(missing[0])}"
-    if not works_apart(["nft", "-f", "-"], _RULES.format(table=_TABLE, peers="127.0.0.2")):
-        return f"{_NOT_SILENT}: nft cannot filter IPv4 (it needs CONFIG_NF_TABLES_IPV4)"
+    if not works_apart(["nft", "-f", "-"], _rules(["127.0.0.2"], ())):
+        return f"{_NOT_SILENT}: nft cannot filter packets (it needs CONFIG_NF_TABLES_INET)"
     if not works_apart([sys.executable, "-I", "-S", "-"], _DESTROY_A_SOCKET):
         return f"{_NOT_SILENT}: ss cannot destroy sockets (it needs CONFIG_INET_DIAG_DESTROY)"
     return ""
 
 
+def _rules(peers: Sequence[str], mac_addresses: Sequence[str]) -> str:
+    frames = "; ".join(f"ether saddr {mac} drop" for mac in mac_addresses)
+    return _RULES.format(table=_TABLE, peers=", ".join(peers), frames=frames)
+
+
 class Silence:
     """That of the node in `namespace` towards the addresses `peers`. Methods block for some ms."""
 
-    def __init__(self, namespace: str, peers: Sequence[str]) -> None:
+    def __init__(
+        self, namespace: str, peers: Sequence[str], mac_addresses: Sequence[str] = ()
+    ) -> None:
         self._runner = LocalRunner(namespace)
         self._peers = peers
+        self._mac_addresses = mac_addresses
         self._is_in_force = False
 
     def begin(self) -> None:
         """Let the node hear nothing, and end no connection. Call it before the kill."""
         if not self._is_in_force:
-            self._run(["nft", "-f", "-"], _RULES.format(table=_TABLE, peers=", ".join(self._peers)))
+            self._run(["nft", "-f", "-"], _rules(self._peers, self._mac_addresses))
             self._is_in_force = True
 
     def forget_connections(self) -> None:
@@ -78,7 +87,7 @@ class Silence:
     def end(self) -> None:
         """Let the kernel answer again; it resets the connections that it does not know."""
         if self._is_in_force:
-            self._run(["nft", "-f", "-"], render_removal(_TABLE, "ip"))
+            self._run(["nft", "-f", "-"], render_removal(_TABLE, "inet"))
             self._is_in_force = False
 
     def shorten_keepalives(self) -> None:

@@ -9,10 +9,11 @@ import json
 import pytest
 
 from cluster.worlds.linux.programs import LocalRunner, missing_programs, search_path
-from cluster.worlds.network import links_rates
+from cluster.worlds.network.link_plan import Equipment, LinkPlan
 from cluster.worlds.network.links import Drops, Matrix, read_drops, render, render_removal
 from cluster.worlds.network.links_rates import is_held, overtakable, render_tree, uses_netem
 from cluster.worlds.network.packet_queue import render_rules
+from cluster.worlds.network.packet_queue_fates import OTHER_ADDRESSES, Receiver, Wire
 from cluster.worlds.world import LinkFault
 
 MS = 1_000_000
@@ -27,8 +28,8 @@ def test_a_cut_names_one_direction() -> None:
     """A cut link is one pair of addresses, from first to second; the other direction stays."""
     text = rules(Matrix(addresses=ADDRESSES, cut=(("n1", "n2"),)))
 
-    assert "elements = { 10.0.0.1 . 10.0.0.2 }" in text
-    assert "10.0.0.2 . 10.0.0.1" not in text
+    assert "ip saddr 10.0.0.1 ip daddr 10.0.0.2 goto" in text
+    assert "ip saddr 10.0.0.2" not in text
 
 
 def test_the_table_is_replaced_in_one_transaction() -> None:
@@ -44,22 +45,19 @@ def test_every_address_but_those_of_nodes_is_a_client() -> None:
     """A node in `shut` is cut off from every address that is not a node's, in both directions."""
     text = rules(Matrix(addresses=ADDRESSES, shut=("n3",)))
 
-    assert "elements = { 10.0.0.1, 10.0.0.2, 10.0.0.3 }" in text
-    assert "elements = { 10.0.0.3 }" in text
-    assert "ip daddr != @nodes ip saddr @shut drop" in text
-    assert "ip saddr != @nodes ip daddr @shut drop" in text
+    assert "ip saddr 10.0.0.3 ip daddr != { 10.0.0.1, 10.0.0.2, 10.0.0.3 } goto" in text
+    assert "ip daddr 10.0.0.3 ip saddr != { 10.0.0.1, 10.0.0.2, 10.0.0.3 } goto" in text
 
 
-def test_links_of_equal_loss_share_a_set() -> None:
-    """Loss is rounded to a ten-thousandth and drawn before the lookup, so that an element counts
-    what was dropped.
-    """
-    loss = {("n1", "n2"): 0.25, ("n2", "n1"): 0.25, ("n1", "n3"): 0.00001, ("n3", "n1"): 1.0}
-    text = rules(Matrix(addresses=ADDRESSES, loss=loss))
+@pytest.mark.parametrize(
+    ("share", "rule"),
+    [(0.25, "numgen random mod 10000 < 2500 counter drop"), (1.0, "counter drop")],
+)
+def test_loss_is_drawn_before_it_is_counted(share: float, rule: str) -> None:
+    """A total loss draws nothing, since nft would refuse its number."""
+    text = rules(Matrix(addresses=ADDRESSES, loss={("n1", "n2"): share}))
 
-    assert "numgen random mod 10000 < 2500 ip saddr . ip daddr @loss_2500 drop" in text
-    assert "numgen random mod 10000 < 10000 ip saddr . ip daddr @loss_10000 drop" in text
-    assert text.count("set loss_") == 2
+    assert f"chain link_0 {{\n    {rule}\n" in text
 
 
 def test_one_node_of_a_foreign_network_guards_itself() -> None:
@@ -73,19 +71,14 @@ def test_one_node_of_a_foreign_network_guards_itself() -> None:
 
 def test_counters_are_reported_by_link() -> None:
     """The counters of the kernel become counts by node names; adding two results adds each link."""
-    matrix = Matrix(addresses=ADDRESSES, cut=(("n1", "n2"),), shut=("n3",))
+    matrix = Matrix(
+        addresses=ADDRESSES, cut=(("n1", "n2"),), shut=("n3",), loss={("n2", "n3"): 0.1}
+    )
     listing = {
         "nftables": [
             {"metainfo": {"version": "1.0.6"}},
-            {"set": {"name": "cut", "elem": [counted({"concat": ["10.0.0.1", "10.0.0.2"]}, 3)]}},
-            {
-                "set": {
-                    "name": "loss_100",
-                    "elem": [counted({"concat": ["10.0.0.2", "10.0.0.3"]}, 4)],
-                }
-            },
-            {"set": {"name": "shut", "elem": [counted("10.0.0.3", 5)]}},
-            {"set": {"name": "nodes", "elem": ["10.0.0.1"]}},
+            *(counted("link_0", 3), counted("link_1", 4), counted("shut_0", 5)),
+            {"rule": {"chain": "at_input", "expr": [{"goto": {"target": "link_0"}}]}},
         ]
     }
     drops = read_drops(json.dumps(listing), matrix)
@@ -94,8 +87,46 @@ def test_counters_are_reported_by_link() -> None:
     assert (drops + drops).total() == 24
 
 
-def counted(value: object, packets: int) -> object:
-    return {"elem": {"val": value, "counter": {"packets": packets, "bytes": 0}}}
+def counted(chain: str, packets: int) -> object:
+    return {"rule": {"chain": chain, "expr": [{"counter": {"packets": packets}}, {"drop": None}]}}
+
+
+def plan(fault: LinkFault, *, has_netem: bool) -> LinkPlan:
+    equipment = {"n1": Equipment(has_netem=has_netem)}
+    return LinkPlan(addresses=ADDRESSES, equipment=equipment, faults={("n1", "n2"): fault})
+
+
+def test_each_part_of_a_fault_is_made_once() -> None:
+    """Packets to other addresses are left to the queue of the receiver, with or without netem."""
+    direct, other = ("10.0.0.1", "10.0.0.2"), ("10.0.0.1", OTHER_ADDRESSES)
+    late, lossy = LinkFault(delay_ns=MS, bandwidth_bps=80), LinkFault(loss=0.5, bandwidth_bps=80)
+
+    assert plan(late, has_netem=True).queued_at("n2") == {other: late}
+    assert plan(late, has_netem=False).queued_at("n2") == {
+        other: late,
+        direct: LinkFault(delay_ns=MS),
+    }
+    assert plan(late, has_netem=False).shaped_at("n1") == {"10.0.0.2": late}
+    assert plan(late, has_netem=False).queued_at("n3") == {}
+    assert plan(lossy, has_netem=True).queued_at("n2") == {other: LinkFault(bandwidth_bps=80)}
+    assert plan(lossy, has_netem=True).matrix().loss == {("n1", "n2"): 0.5}
+
+
+def test_the_address_of_a_node_counts_before_its_mac_address() -> None:
+    """Nodes that share a host have the same MAC address."""
+    receiver = Receiver("10.0.0.3", {"10.0.0.1": "aa", "10.0.0.2": "aa", "10.0.0.3": "cc"})
+
+    assert receiver.link_of("10.0.0.2", "10.0.0.3", "aa") == ("10.0.0.2", "10.0.0.3")
+    assert receiver.link_of("10.0.0.99", "239.1.1.1", "aa") == ("10.0.0.1", OTHER_ADDRESSES)
+
+
+def test_a_wire_carries_one_packet_after_the_other() -> None:
+    """It drops what finds no room, and an idle one saves no time up."""
+    wire = Wire()
+    ends = [wire.carry(1, 8000, 0) for _ in range(1001)]
+
+    assert ends == [*range(MS, 1001 * MS, MS), None]
+    assert wire.carry(1, 8000, 5000 * MS) == 5001 * MS
 
 
 def test_only_bad_links_reach_the_queue() -> None:
@@ -151,11 +182,8 @@ def test_links_with_the_same_fault_share_a_queue() -> None:
     assert "dst 10.0.0.3/32 flowid 7e57:10" in text
 
 
-def test_netem_is_left_out_where_the_kernel_would_refuse_it(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_netem_is_left_out_where_the_kernel_would_refuse_it() -> None:
     """Two queues of which one duplicates go to the packet queue, if the host has iptables."""
-    monkeypatch.setattr(links_rates, "missing_programs", lambda _names: [])
     late, double = LinkFault(delay_ns=MS), LinkFault(duplication=0.1)
     slow = LinkFault(duplication=0.1, bandwidth_bps=1000)
 
@@ -164,8 +192,7 @@ def test_netem_is_left_out_where_the_kernel_would_refuse_it(
     assert not uses_netem({"a": double, "b": late})
     assert not uses_netem({"a": slow, "b": slow})
     assert not uses_netem({"a": LinkFault(delay_ns=300_000 * MS)})
-    monkeypatch.setattr(links_rates, "missing_programs", lambda names: names)
-    assert uses_netem({"a": double, "b": late})
+    assert uses_netem({"a": double, "b": late}, has_iptables=False)
 
 
 def test_packets_overtake_only_delayed_ones() -> None:

@@ -55,4 +55,9 @@ def start_holder(
 
 def interface_of(holder: Container, address: str) -> NodeInterface:
     """Return the interface of a container that was started and reloaded."""
-    return NodeInterface(address=address, namespace=f"/proc/{holder.attrs['State']['Pid']}/ns/net")
+    networks = holder.attrs["NetworkSettings"]["Networks"].values()
+    return NodeInterface(
+        address=address,
+        namespace=f"/proc/{holder.attrs['State']['Pid']}/ns/net",
+        mac_address=next((network["MacAddress"] for network in networks), ""),
+    )

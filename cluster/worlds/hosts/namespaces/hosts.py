@@ -27,7 +27,13 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.namespaces.host import IsolatedHost, PlainHost
 from cluster.worlds.hosts.namespaces.image_host import ImageHost
 from cluster.worlds.hosts.namespaces.message_gate import MessageGate
-from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace, addresses, bridge_for, join
+from cluster.worlds.hosts.namespaces.namespaces import (
+    NetworkNamespace,
+    addresses,
+    bridge_for,
+    join,
+    mac_address_of,
+)
 from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.images.node_files import Site
@@ -38,8 +44,6 @@ from cluster.worlds.network.faults import HostNetwork, NodeInterface
 from cluster.worlds.system.programs import find_program, version_of
 
 __all__ = ["IsolatedHost", "IsolatedHosts"]
-
-_BRIDGE_SWITCH = Path("/proc/sys/net/bridge/bridge-nf-call-iptables")
 
 
 class IsolatedHosts:
@@ -169,10 +173,11 @@ class IsolatedHosts:
     def _prepare_faults(
         self, hub: NetworkNamespace, networks: Mapping[str, tuple[NetworkNamespace, str]]
     ) -> None:
-        _show_bridge_to_iptables()
         self._network = HostNetwork(
             {
-                name: NodeInterface(address=address, namespace=namespace.path)
+                name: NodeInterface(
+                    address=address, namespace=namespace.path, mac_address=mac_address_of(address)
+                )
                 for name, (namespace, address) in networks.items()
             },
             label="isolated",
@@ -234,9 +239,3 @@ class _Unrecorded(ChangeLog):
 
     def _write(self) -> None:
         pass
-
-
-def _show_bridge_to_iptables() -> None:
-    """Let iptables see the packets on this network's bridge, for `packet_queue`."""
-    if _BRIDGE_SWITCH.exists():
-        _BRIDGE_SWITCH.write_text("1")

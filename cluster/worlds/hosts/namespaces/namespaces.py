@@ -12,7 +12,7 @@ import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cache
-from ipaddress import IPv4Interface
+from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
 
 from cluster.systems.compose.deployment import Container, gateway_of, placed
@@ -83,6 +83,11 @@ def addresses(names: tuple[str, ...], containers: Mapping[str, Container] = {}) 
     return placed({name: f"10.77.0.{number}" for number, name in enumerate(names, 1)}, containers)
 
 
+def mac_address_of(address: str) -> str:
+    """Return the MAC address of the host with this IPv4 address."""
+    return f"02:00:{IPv4Address(address).packed.hex(':')}"
+
+
 def join(
     hub: NetworkNamespace,
     hosts: Mapping[str, tuple[NetworkNamespace, str]],
@@ -90,7 +95,7 @@ def join(
 ) -> None:
     """Make a bridge in `hub`, and a link from it to each host (namespace, address).
 
-    Devices get no IPv6 addresses, because cuts are made for IPv4.
+    Devices get no IPv6 addresses, whose upkeep would count as traffic between the nodes.
     """
     bridge = bridge_for(containers)
     lines = ["link set lo up", "link add br0 type bridge", "link set br0 addrgenmode none"]
@@ -105,7 +110,7 @@ def join(
     for namespace, address in hosts.values():
         lines = [
             "link set lo up",
-            f"link set {DEVICE} addrgenmode none",
+            f"link set {DEVICE} addrgenmode none address {mac_address_of(address)}",
             f"address add {address}/{bridge.network.prefixlen} dev {DEVICE}",
             f"link set {DEVICE} up",
         ]

@@ -39,7 +39,7 @@ def missing_abilities() -> dict[str, tuple[str, str]]:
 def _check_cuts() -> None:
     _require_root("drop packets")
     name = f"reprise_probe_{os.getpid()}"
-    script = render(Matrix(addresses={}), name, "ip") + render_removal(name, "ip")
+    script = render(Matrix(addresses={}), name, "inet") + render_removal(name, "inet")
     _require("nft", "nftables")
     _try(["nft", "-f", "-"], script)
 

@@ -1,4 +1,4 @@
-"""The packet rules that cut clients off on a node's own host, and the device that leads to a peer.
+"""The packet rules that cut clients off on a node's own host, and the host's devices.
 
 Pure text functions. `cluster.worlds.network.links` has the rules for links between nodes;
 `cluster.worlds.hosts.ssh.local_links` uses both.
@@ -6,6 +6,7 @@ Pure text functions. `cluster.worlds.network.links` has the rules for links betw
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 
 
@@ -23,6 +24,17 @@ def render_shut(table: str, nodes: Sequence[str], port: int) -> str:
         for hook, end, far in (("input", "dport", "saddr"), ("output", "sport", "daddr"))
     )
     return f"table {table}\ndelete table {table}\ntable {table} {{\n{chains}\n}}\n"
+
+
+def mac_address_in(listing: str, address: str) -> str:
+    """Return the MAC address of the Ethernet device with `address` in `listing`, the output of
+    ``ip -json address``; ``""`` if there is none.
+    """
+    for device in json.loads(listing):
+        has_it = any(one.get("local") == address for one in device.get("addr_info", ()))
+        if has_it and device.get("link_type") == "ether":
+            return str(device["address"])
+    return ""
 
 
 def device_of(route: str) -> str:

@@ -1,35 +1,36 @@
 """The faults of one node's links, made on the node's own host.
 
-The network between the hosts is not under our control. Packets of cut links are dropped at both
-ends; delay, loss and bandwidth are applied by the sender. Each host gets the faults of the whole
-cluster and applies those of its node, with the modules of `cluster.worlds.linux`: a table of packet
-filters, netem or a packet queue, and queues at the device that leads to a peer. Changes are
+The network between the hosts is not under our control. Each host gets the faults of the whole
+cluster, and applies the part that `cluster.worlds.network.link_plan` gives to its node. Changes are
 recorded before they are made, and undone by `close`. Methods block for about 10 ms.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
-from cluster.worlds.hosts.ssh.link_rules import device_of, render_shut
-from cluster.worlds.linux.programs import LocalRunner
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.hosts.ssh.link_rules import device_of, mac_address_in, render_shut
+from cluster.worlds.linux.programs import LocalRunner, missing_programs
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.network.faults import only_loss
+from cluster.worlds.network.link_plan import Equipment, LinkPlan
 from cluster.worlds.network.links import Matrix
-from cluster.worlds.network.links_rates import (
-    has_netem,
-    is_held,
-    overtakable,
-    queue_drops,
-    shape,
-    uses_netem,
-)
+from cluster.worlds.network.links_rates import has_netem, queue_drops, shape
 from cluster.worlds.network.links_table import LinksTable
 from cluster.worlds.network.packet_queue import PacketQueue
 from cluster.worlds.world import LinkFault
 
 Link = tuple[str, str]
+
+
+def own_equipment(address: str) -> Equipment:
+    """Return what all hosts must know of this one, which they reach at `address`."""
+    run, mac_address = LocalRunner(), ""
+    with suppress(WorldFailed):  # cuts need no iproute2
+        mac_address = mac_address_in(run(["ip", "-json", "address"]), address)
+    has_iptables = not missing_programs(["iptables"])
+    return Equipment(mac_address=mac_address, has_netem=has_netem(run), has_iptables=has_iptables)
 
 
 class LocalLinks:
@@ -40,38 +41,39 @@ class LocalLinks:
         self._node = node
         self._changes = changes
         self._run = LocalRunner()
-        self._table = LinksTable(f"reprise_{label}", self._run, family="ip")
+        self._table = LinksTable(f"reprise_{label}", self._run, family="inet")
         self._matrix: Matrix | None = None
-        self._queue = PacketQueue(label, "", changes, seed=seed, hook="OUTPUT")
+        self._queue = PacketQueue(label, "", changes, seed=seed, hook="PREROUTING")
         self._shut = Change("nft-table", f"ip reprise_{label}_clients")
         self._old_queue_drops = 0
         self._shaped: dict[str, Change] = {}
-        self._sent: dict[str, LinkFault] = {}
-        """Address of a peer -> fault of the link to it."""
+        self._sent: tuple[dict[str, LinkFault], bool] = ({}, False)
+        """The faults of tc by the address of a peer, and whether it uses netem."""
 
     def apply(
-        self, addresses: Mapping[str, str], cut: Sequence[Link], faults: Mapping[Link, LinkFault]
-    ) -> None:
-        """Apply these cuts and faults; replaces earlier ones.
+        self,
+        addresses: Mapping[str, str],
+        cut: Sequence[Link],
+        faults: Mapping[Link, LinkFault],
+        equipment: Mapping[str, Equipment] = {},
+    ) -> str:
+        """Apply these cuts and faults in place of earlier ones; return the `PacketQueue.gap`.
 
-        `addresses` has the IPv4 address of each node.
+        `addresses` has the IPv4 address of each node, and `equipment` its `own_equipment`.
         """
-        outgoing = {
-            link: overtakable(fault) for link, fault in faults.items() if link[0] == self._node
-        }
-        matrix = Matrix(
-            addresses=dict(addresses),
-            cut=tuple(cut),
-            loss={link: fault.loss for link, fault in outgoing.items() if only_loss(fault)},
-        )
+        node = self._node
+        plan = LinkPlan(addresses=addresses, equipment=equipment, cut=tuple(cut), faults=faults)
+        matrix = plan.matrix().at_node(node)
         if matrix != self._matrix:
             self._changes.open(self._table.change())
             self._table.apply(matrix)
             self._matrix = matrix
-        sent = {addresses[target]: fault for (_, target), fault in outgoing.items()}
+        self._queue.apply(plan.queued_at(node), plan.receiver(node))
+        shaped, netem = sent = plan.shaped_at(node), plan.uses_netem(node)
         if sent != self._sent:
-            self._apply_sent(addresses[self._node], sent)
+            self._apply_sent(shaped, netem=netem)
             self._sent = sent
+        return self._queue.gap
 
     def shut_out(self, nodes: Sequence[str], port: int) -> None:
         """Drop packets between the node's `port` and all addresses but `nodes`."""
@@ -96,15 +98,11 @@ class LocalLinks:
             steps.callback(self._changes.undo, self._table.change())
             steps.callback(self.let_in)
 
-    def _apply_sent(self, own: str, sent: Mapping[str, LinkFault]) -> None:
-        netem = uses_netem(sent) and has_netem(self._run)
-        held = {(own, peer): fault for peer, fault in sent.items() if is_held(fault)}
-        self._queue.apply({} if netem else held)
+    def _apply_sent(self, sent: Mapping[str, LinkFault], *, netem: bool) -> None:
         shaped: dict[str, dict[str, LinkFault]] = {device: {} for device in self._shaped}
         for peer, fault in sent.items():
-            if fault.bandwidth_bps or (netem and is_held(fault)):
-                device = device_of(self._run(["ip", "-o", "route", "get", peer]))
-                shaped.setdefault(device, {})[peer] = fault
+            device = device_of(self._run(["ip", "-o", "route", "get", peer]))
+            shaped.setdefault(device, {})[peer] = fault
         for device, faults in shaped.items():
             self._shape(device, faults, netem=netem)
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, TypeVar
@@ -23,10 +23,11 @@ from cluster.decoding import prepared
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.ssh.agent_messages import FileChunk, ToHarness
 from cluster.worlds.hosts.ssh.file_follower import FileFollower
-from cluster.worlds.hosts.ssh.local_links import LocalLinks
+from cluster.worlds.hosts.ssh.local_links import LocalLinks, own_equipment
 from cluster.worlds.linux import sparse_files
 from cluster.worlds.linux.cleanup import start_ticks
 from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
+from cluster.worlds.network.link_plan import Equipment
 from cluster.worlds.world import LinkFault
 
 HOME = Path("~/.reprise").expanduser()
@@ -53,7 +54,10 @@ class NodeCommands:
     `NAMES`.
     """
 
-    NAMES: tuple[str, ...] = ("close", "cut_clients", "drops", "forget", "links", "open", "pack")
+    NAMES: tuple[str, ...] = (
+        *("close", "forget", "open", "pack"),
+        *("cut_clients", "drops", "equipment", "links"),
+    )
 
     def __init__(self, send: Send) -> None:
         self._send = send
@@ -85,21 +89,25 @@ class NodeCommands:
         self._undo.callback(self._links.close)
         return self._changes
 
+    async def equipment(self, address: str) -> Any:
+        """Return the `Equipment` of this host, which the others reach at `address`."""
+        return msgspec.to_builtins(await asyncio.to_thread(own_equipment, address))
+
     async def links(
         self,
         addresses: dict[str, str],
         cut: list[tuple[str, str]],
         faults: list[tuple[str, str, dict[str, Any]]],
-    ) -> None:
-        """Cut the links in `cut` and make those in `faults` bad; replaces earlier faults
-        of links.
-        """
+        equipment: Mapping[str, Any] = {},
+    ) -> str:
+        """Cut the links in `cut` and make those in `faults` bad; see `LocalLinks.apply`."""
         bad = {
             (source, target): msgspec.convert(fault, prepared(LinkFault))
             for source, target, fault in faults
         }
         pairs = [(source, target) for source, target in cut]
-        await asyncio.to_thread(opened(self._links).apply, addresses, pairs, bad)
+        hosts = {node: msgspec.convert(one, prepared(Equipment)) for node, one in equipment.items()}
+        return await asyncio.to_thread(opened(self._links).apply, addresses, pairs, bad, hosts)
 
     async def drops(self) -> int:
         """Return how many packets were dropped on links."""

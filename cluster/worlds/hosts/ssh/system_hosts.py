@@ -29,6 +29,7 @@ from cluster.worlds.hosts.ssh.agent_messages import FileChunk, NodeExit, Program
 from cluster.worlds.hosts.ssh.agent_pool import Listener, check_reach, on_each, open_agents
 from cluster.worlds.hosts.ssh.clock_alignment import HostClock
 from cluster.worlds.hosts.ssh.node_commands import DISK
+from cluster.worlds.network.packet_queue import report_gap
 from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.system.programs import portable
 from cluster.worlds.world import DiskCrash, DiskFault, Limits, LinkFault
@@ -336,6 +337,7 @@ class RemoteNetwork:
         self._cut: tuple[tuple[str, str], ...] = ()
         self._faults: dict[tuple[str, str], LinkFault] = {}
         self._shut: tuple[str, ...] = ()
+        self._equipment: dict[str, Any] = {}
 
     def cut(self, links: Sequence[tuple[str, str]]) -> None:
         self._cut = tuple(links)
@@ -370,7 +372,16 @@ class RemoteNetwork:
         addresses = {host.name: host.address for host in self._hosts.values()}
         faults = [(*link, msgspec.to_builtins(fault)) for link, fault in self._faults.items()]
 
-        def apply(host: RemoteHost) -> None:
-            host.agent.call("system_links", addresses=addresses, cut=self._cut, faults=faults)
+        def ask(host: RemoteHost) -> None:
+            self._equipment[host.name] = host.agent.call("system_equipment", address=host.address)
 
+        def apply(host: RemoteHost) -> None:
+            links = {"addresses": addresses, "cut": self._cut, "faults": faults}
+            gaps.append(host.agent.call("system_links", **links, equipment=self._equipment))
+
+        gaps: list[str] = []
+        if len(self._equipment) < len(self._hosts):
+            on_each(ask, list(self._hosts.values()))
         on_each(apply, list(self._hosts.values()))
+        for gap in gaps:
+            report_gap(gap)

@@ -22,6 +22,7 @@ from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.ssh.addresses import SshAccess
+from cluster.worlds.network.packet_queue import report_gap
 from cluster.worlds.reference.processes.world import ProcessOptions, ProcessWorld
 from cluster.worlds.reference.ssh.site import SshHost, SshSite
 from cluster.worlds.world import DiskFault, FileDamage, Limits, LinkFault
@@ -58,6 +59,7 @@ class SshWorld(ProcessWorld):
         self._network_lock = asyncio.Lock()
         self._limits: dict[str, Limits] = {}
         self._bad_links: dict[tuple[str, str], LinkFault] = {}
+        self._equipment: dict[str, Any] = {}
         self._ssh = SshSite(
             options.reach,
             seed=options.seed,
@@ -199,8 +201,14 @@ class SshWorld(ProcessWorld):
                 (source, target, msgspec.to_builtins(fault))
                 for (source, target), fault in self._bad_links.items()
             ]
-            links = {"addresses": self._ssh.addresses(), "cut": self._cut, "faults": faults}
-            await asyncio.gather(*(host.ask("links", **links) for host in self._ssh.hosts.values()))
+            hosts, addresses = self._ssh.hosts, self._ssh.addresses()
+            if not self._equipment:
+                asked = (host.ask("equipment", address=addresses[n]) for n, host in hosts.items())
+                self._equipment = dict(zip(hosts, await asyncio.gather(*asked), strict=True))
+            links = {"addresses": addresses, "cut": self._cut, "faults": faults}
+            asked = (one.ask("links", **links, equipment=self._equipment) for one in hosts.values())
+            for gap in await asyncio.gather(*asked):
+                report_gap(gap)
 
     def _cuts_of(self, node: str) -> LinkCuts:
         return LinkCuts() if self._kernel_cuts else super()._cuts_of(node)
