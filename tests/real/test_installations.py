@@ -49,6 +49,7 @@ class SetUp:
     conda_version: str = ""
     resolution: str = "highest"
     has_libfuse_2: bool = False
+    conda_libfuse: str = ""
     is_root: bool = True
 
 
@@ -56,6 +57,7 @@ SET_UPS = {
     "newest": SetUp(),
     "lowest": SetUp(resolution="lowest-direct"),
     "nobody": SetUp(is_root=False),
+    "libfuse3.10": SetUp(conda_libfuse="3.10.4"),  # the series of Ubuntu 22.04 and RHEL 9
     "libfuse2": SetUp(has_libfuse_2=True),
     "conda-3.12": SetUp(conda_version="3.12"),
     "conda-3.14": SetUp(conda_version="3.14"),
@@ -143,6 +145,19 @@ def installation(request: pytest.FixtureRequest, top: Path) -> Iterator[Installa
         variables["LD_LIBRARY_PATH"] = str(unpack_libfuse_2(folder))
         preferred = "import mfusepy; print(mfusepy.fuse_version_major)"
         assert run("python3", "-c", preferred, env=variables) == "2\n"
+    if set_up.conda_libfuse:
+        package = f"libfuse={set_up.conda_libfuse}"
+        run(
+            "micromamba",
+            "create",
+            "-yqp",
+            folder / "fuse",
+            "--no-deps",
+            "-c",
+            "conda-forge",
+            package,
+        )
+        variables["FUSE_LIBRARY_PATH"] = str(folder / "fuse" / "lib" / "libfuse3.so")
     if set_up.is_root:
         variables["PATH"] += ":/usr/sbin:/sbin"
     else:
@@ -160,7 +175,7 @@ def test_doctor_says_that_it_works(installation: Installation) -> None:
         assert findings[name]["state"] == "works", findings[name]
 
 
-@set_ups_until("nobody")
+@set_ups_until("libfuse3.10")
 def test_the_main_job_holds(installation: Installation) -> None:
     """Each guarantee was put to the test, in simulation and on real processes."""
     results = json.loads(installation.reprise("run --json --quiet"))

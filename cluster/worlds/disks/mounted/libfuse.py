@@ -3,7 +3,7 @@
 import os
 from collections.abc import Callable
 
-__all__ = ["FUSE", "LIBRARY", "fuse_get_context", "replace_main"]
+__all__ = ["FUSE", "LIBRARY", "fuse_get_context", "fuse_new", "replace_main"]
 
 # mfusepy chooses at its import, and prefers version 2, which GRUB installs on Debian.
 os.environ["FUSE_LIBRARY_NAME"] = "fuse3"
@@ -18,6 +18,8 @@ if fuse_version_major != 3:
     raise OSError(f"FUSE_LIBRARY_PATH names libfuse {fuse_version_major}, not 3; unset it")
 
 LIBRARY = mfusepy._libfuse  # noqa: SLF001 - pyproject.toml bounds its version
+# One function with two names: releases before 3.13 lack the first, and 3.17 lacks the second.
+fuse_new = getattr(LIBRARY, "fuse_new_31", None) or LIBRARY.fuse_new
 
 
 def replace_main(main: Callable[..., int]) -> None:

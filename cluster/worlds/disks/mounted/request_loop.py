@@ -20,7 +20,7 @@ from contextlib import ExitStack
 from ctypes import byref, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
 from typing import Any
 
-from cluster.worlds.disks.mounted.libfuse import LIBRARY
+from cluster.worlds.disks.mounted.libfuse import LIBRARY, fuse_new
 
 _HEADER = struct.Struct("IIQQ16x")
 """Length, operation, number of the request, inode."""
@@ -59,9 +59,9 @@ class RequestLoop:
 
     def main(self, argc: int, argv: Any, callbacks: Any, size: int, data: None) -> int:
         """Do what ``fuse_main_real`` does, with its exit codes. `argv` ends with the mount."""
-        LIBRARY.fuse_new_31.restype = LIBRARY.fuse_get_session.restype = c_void_p
+        fuse_new.restype = LIBRARY.fuse_get_session.restype = c_void_p
         options = _Arguments(argc - 1, argv, 0)
-        fuse = c_void_p(LIBRARY.fuse_new_31(byref(options), callbacks, c_size_t(size), data))
+        fuse = c_void_p(fuse_new(byref(options), callbacks, c_size_t(size), data))
         if fuse.value is None:
             return 3
         with ExitStack() as cleanup:
