@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from typing import Any, ClassVar, cast
 
 from cluster.worlds.world import Versions, World
+from harness.checkers.run.missed_faults import FAILURE
 from harness.generator import SECOND_NS, Context, Generatorish, cycle, limit, once, stagger
 from harness.generator import nemesis as on_nemesis
 from harness.history.operation import Operation
@@ -56,7 +57,13 @@ class UpgradeNemesis(ListedNemesis):
             if waiting:
                 break
             await world.sleep(value.get("pause_ns", 0))
-        about = {"nodes": [*changed], "versions": changed, "not_ready": dict(waiting)}
+        about: dict[str, Any] = {
+            "nodes": [*changed],
+            "versions": changed,
+            "not_ready": dict(waiting),
+        }
+        if not changed:
+            about[FAILURE] = "its targets have that version already"
         return operation.completed("info", {**value, **about})
 
     async def undo(self, world: World) -> None:

@@ -20,7 +20,7 @@ class ChildSteps:
     async def kill_process(self, nodes: list[str], seed: str) -> None:
         """Kill the child that `seed` picks."""
         if not await self._kill(nodes, lambda children: [children[int(seed) % len(children)]]):
-            self._course.saw("no node has a second process")
+            self._course.failed_at(nodes, "no node has a second process")
 
     async def kill_child(self, nodes: list[str], number: str) -> None:
         """Kill the child with this number."""
@@ -29,7 +29,7 @@ class ChildSteps:
             return [child for child in children if child.number == int(number)]
 
         if not await self._kill(nodes, numbered):
-            self._course.saw(f"no node has a child {number}")
+            self._course.failed_at(nodes, f"no node has a child {number}")
 
     async def _kill(self, nodes: list[str], choose: Callable[[list[Child]], list[Child]]) -> bool:
         """Kill a child at the first node that has one to choose. It may live for one job only."""

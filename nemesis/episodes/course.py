@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from cluster.worlds.world import World
 from harness.generator import SECOND_NS
+from nemesis.episodes.failed_steps import Attempt
 
 STUCK: Final = ("not_ready", "refused", "is_overdue")
 """The fields of an episode after which the system was not well."""
@@ -20,6 +21,8 @@ class Course:
         self.coming: deque[str] = deque()
         self.done: dict[str, Any] = {}
         """The fields that the completion of the episode adds."""
+        self.attempt: Attempt
+        """The present step. It must be told if it does not work."""
 
     def begin(self, steps: Sequence[str]) -> None:
         """Forget the last episode."""
@@ -30,6 +33,11 @@ class Course:
         """Note what has happened, and count it under the name `counted`."""
         self.done["seen"].append(f"{self._world.now_ns() / SECOND_NS:.2f} s: {words}")
         self.done["counts"].update(filter(None, [counted]))
+
+    def failed_at(self, nodes: Sequence[str], words: str) -> None:
+        """As `saw`, for what has kept the present step from working at all its `nodes`."""
+        self.saw(words)
+        self.attempt.failed_at(dict.fromkeys(nodes, words))
 
     def is_stuck(self) -> bool:
         """Return whether the system is not well although all faults were undone."""

@@ -68,7 +68,10 @@ class Faults:
         self._drifting: list[str] = []
         self._latest: list[str] = []
         self._slow_disks: list[str] = []
-        self._in_slow_motion, self._can_delay = False, "link-faults" in world.capabilities
+        self._in_slow_motion = False
+        self.why_no_delay = (
+            "" if "link-faults" in world.capabilities else "this world has no delays"
+        )
         self._jumped: list[str] = []
 
     async def begin(self, order: Sequence[str], group: int) -> None:
@@ -226,14 +229,14 @@ class Faults:
 
     async def slow_motion(self, delay_ms: str) -> None:
         """Delay all messages between nodes, if this machine can."""
-        if self._can_delay:
+        if not self.why_no_delay:
             self._in_slow_motion = True
             links = [*permutations([*self.members, *self.elsewhere], 2)]
             slow = LinkFault(delay_ns=int(delay_ms) * MS_NS)
             try:
                 await self.world.degrade(links, slow)
-            except WorldFailed:
-                self._in_slow_motion = self._can_delay = False
+            except WorldFailed as failure:
+                self._in_slow_motion, self.why_no_delay = False, str(failure)
                 await self.world.heal()
                 await self.set_links()
 

@@ -83,11 +83,12 @@ class MessageSteps:
 
     def _note_unseen(self, failure: WorldFailed) -> None:
         self._course.saw(f"no message can be seen: {failure}", "messages not watched")
+        self._course.attempt.cannot_work(str(failure))
 
     async def await_messages(self, nodes: list[str]) -> None:
         """Wait until nodes whose messages were learned send again."""
         if self._has_messages and not await outage(self._world, self._sends_in_time(nodes)):
-            self._course.saw("no message was sent")
+            self._course.failed_at(nodes, "no message was sent")
             self._has_messages = False  # or each further step would wait as long
 
     async def _sends_in_time(self, nodes: list[str]) -> bool:
@@ -136,7 +137,7 @@ class MessageSteps:
             return []
         try:
             if not await outage(self._world, self._sends_in_time(nodes)):
-                self._course.saw("no message was sent")
+                self._course.failed_at(nodes, "no message was sent")
                 return waiting
         except WorldFailed as failure:
             self._note_unseen(failure)

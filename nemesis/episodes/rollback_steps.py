@@ -15,7 +15,7 @@ from nemesis.episodes.course import Course
 from nemesis.episodes.faults import Faults
 from nemesis.episodes.waits import wait_until
 
-WRITES: Final = "20"
+WRITES: Final = 20
 OWN_WRITES_NS: Final = SECOND_NS
 """After its start a node gets so long for what it writes by itself, such as its registration."""
 HELD_NS: Final = 3 * SECOND_NS
@@ -32,7 +32,7 @@ class RollbackSteps:
         faults: Faults,
         course: Course,
         await_calm: Callable[[], Awaitable[None]],
-        await_writes: Callable[[str], Awaitable[bool]],
+        await_writes: Callable[[int], Awaitable[bool]],
     ) -> None:
         self._faults, self._course = faults, course
         self._await_calm, self._await_writes = await_calm, await_writes
@@ -41,11 +41,16 @@ class RollbackSteps:
     async def roll_back(self, nodes: Sequence[str]) -> None:
         """Copy the disk of the first node, let it go on, and start it on that copy."""
         faults, world, node = self._faults, self._world, nodes[0]
+        attempt = self._course.attempt
+        attempt.makes_own_faults()
         await faults.kill([node])
         await world.damage(node, FileDamage(kind="keep"))
         await self._await_calm()
         await world.sleep(OWN_WRITES_NS)
-        if self._course.is_stuck() or not await self._await_writes(WRITES):
+        if self._course.is_stuck():
+            return
+        if not await self._await_writes(WRITES):
+            attempt.failed("no write was acknowledged after the disk was copied")
             return
         demand = world.system.on_old_disk if service_of(node) == OWN else ""
         await faults.kill([node])
@@ -53,6 +58,8 @@ class RollbackSteps:
         if await self._await_writes(WRITES) or demand != MUST_CATCH_UP:
             await world.damage(node, FileDamage(kind="stale"))
             self._course.saw(f"{node} has its old disk", "rollbacks")
+        else:
+            attempt.failed(f"no write was acknowledged without {node}")
         if demand == MUST_REFUSE:
             await self._await_refusal(node)
         elif not demand:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import closing
 from typing import Any, ClassVar, Final, cast
 
 import msgspec
 
 from cluster.node_names import service_of
-from cluster.requests import Request
+from cluster.requests import Reply, Request
 from cluster.worlds import time_spent
 from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.look import Looks
@@ -35,6 +35,7 @@ from nemesis.episodes.child_steps import ChildSteps
 from nemesis.episodes.course import Course
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
+from nemesis.episodes.failed_steps import Attempt
 from nemesis.episodes.faults import MS_NS, Faults
 from nemesis.episodes.install_watch import InstallWatch
 from nemesis.episodes.majority_steps import MajoritySteps
@@ -60,8 +61,8 @@ CALM_WRITES: Final = 10
 LEAD_TRIES: Final = 2
 LONG_OUTAGE_NS: Final = 2 * SECOND_NS
 
-MakeCrashes = Callable[[Faults, Callable[[str, str], None]], Crashes]
-"""Gets the faults of a runner, and its function that notes and counts what happened."""
+MakeCrashes = Callable[[Faults, Course], Crashes]
+"""Gets the faults of a runner, and the course of its episodes."""
 
 
 class _Steps(Arguments, kw_only=True):
@@ -72,7 +73,7 @@ class _Steps(Arguments, kw_only=True):
     stage: str = ""
 
 
-def _program_crashes(faults: Faults, _saw: Callable[[str, str], None]) -> Crashes:
+def _program_crashes(faults: Faults, _course: Course) -> Crashes:
     return Crashes(faults)
 
 
@@ -139,7 +140,7 @@ class _Runner:
         self._faults = Faults(world)
         self._course = Course(world)
         is_program = isinstance(world, Programs)
-        self._crashes = make_crashes(self._faults, self._course.saw)
+        self._crashes = make_crashes(self._faults, self._course)
         self._patience = Patience(getattr(world, "failover_ns", FIRST_PATIENCE_NS[is_program]))
         self._work_ns = WORK_NS[is_program]
         self._serve_everywhere: bool | None = None
@@ -154,7 +155,7 @@ class _Runner:
         self.places = PlaceWatch(self._faults)
         self._replicas = ReplicaSteps(self._faults, clients, self._course)
         self._installs = InstallWatch(self._faults, self._course, self._replicas, self.places)
-        rollbacks = RollbackSteps(self._faults, self._course, self.await_calm, self.await_writes)
+        rollbacks = RollbackSteps(self._faults, self._course, self.await_calm, self._await_writes)
         self._parts = (
             *(self, self._messages, self._work, self._children, self._crashes, self._faults),
             *(self._replicas, self._installs, rollbacks),
@@ -173,6 +174,7 @@ class _Runner:
         self._end_ns = value.get("end_ns", 0)
         self._messages.skip(self._settings.messages_tried.get(value.get(ENTRY, ""), ()))
         done = self._course.done
+        is_exact = "targets" in value  # every fault of a scenario has them, and no drawn episode
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
@@ -184,11 +186,15 @@ class _Runner:
                 self._note_cut()
                 continue
             done["steps"].append(text)
+            notes = done if is_exact else None
+            self._course.attempt = Attempt(text, faults, notes, self._clients.served_ns)
             await self._step(*shlex.split(text))
             if self._course.is_stuck():
                 break
         if self._course.coming:
             self._note_cut()
+        if is_exact:  # an operation that nobody awaits must not fail unseen
+            await wait_until(self._world, lambda: not self._maintaining, REACTION_NS)
         if self._signals.differing_replicas:  # no calm has followed, but the finding names installs
             self._installs.all_have_caught_up()
         if self._course.is_stuck() and isinstance(self._world, Looks):
@@ -229,6 +235,11 @@ class _Runner:
 
     # -- faults ------------------------------------------------------------------------------------
 
+    async def slow_motion(self, delay_ms: str) -> None:
+        await self._faults.slow_motion(delay_ms)
+        if error := self._faults.why_no_delay:
+            self._course.attempt.cannot_work(error)
+
     async def heal_disk(self, nodes: list[str]) -> None:
         """Let the nodes go on with good disks, if they do; restoring them still restarts them."""
         for node in nodes:
@@ -240,16 +251,25 @@ class _Runner:
         files: with an even seed anywhere in their data, with an odd one in small files as often as
         in large ones.
         """
+        attempt = self._course.attempt
+        attempt.makes_own_faults()
         await self._faults.kill(nodes)
-        if not await self.await_writes(str(CALM_WRITES)):
+        if not await self._await_writes(CALM_WRITES):
+            attempt.failed("the other nodes acknowledged no write")
             return
         damage = FileDamage(kind="flip", count=int(bits), seed=int(seed), spread=int(seed) % 2 == 1)
+        errors = {}
         for node in nodes:
-            with suppress(DamageImpossible):  # it has no files
+            try:
                 done = await cast("FileFaults", self._world).damage(node, damage)
+            except DamageImpossible as error:  # it has no files
+                errors[node] = str(error)
+            else:
                 self._faults.damaged.append(node)
                 files = ", ".join(dict.fromkeys(path for path, _, _ in done["bits"]))
                 self._course.saw(f"bits inverted in {files}", "damaged")
+        if len(errors) == len(nodes):
+            attempt.failed_at(errors)
 
     async def remove(self, nodes: list[str]) -> None:
         """Remove the first node from the cluster; restoring it adds it with an empty disk."""
@@ -275,6 +295,7 @@ class _Runner:
         cut off.
         """
         faults, node = self._faults, nodes[0]
+        self._course.attempt.makes_own_faults()
         for _ in range(LEAD_TRIES):
             leader = await faults.leader()
             if leader in ("", node) or node not in faults.serving():
@@ -282,14 +303,17 @@ class _Runner:
             only_node = star([node, *(one for one in faults.members if one != node)])
             if len(faults.members) == 3:  # in a larger cluster the leader has no majority then
                 await faults.set_links(only_node)
-                await self.await_writes("1")
+                await self._await_writes(1)
             await faults.set_links([*only_node, *between([leader], [node, *faults.elsewhere])])
             faults.note([leader], "cut")
-            await self.await_leader()
+            await self._await_leader()
             del faults.out[leader]
             await faults.set_links()
-        if await faults.leader() == node:
+        leader = await faults.leader()
+        if leader == node:
             self._course.done["counts"]["made to lead"] += 1
+        else:
+            self._course.attempt.failed(f"{leader or 'no node'} leads, not {node}")
 
     # -- maintenance and crash points --------------------------------------------------------------
 
@@ -298,11 +322,20 @@ class _Runner:
         running = [node for node in nodes if self._world.running(node)]
         self._faults.note(running)
         self._crashes.enter(running, name)
+        attempt, counts, errors = self._course.attempt, self._course.done["counts"], {}
+
+        async def maintain_at(node: str) -> None:
+            reply = await self._maintain(node, name, counts)
+            if reply.status != "ok":
+                errors[node] = reply.message or reply.code
+            if len(errors) == len(running):
+                attempt.failed_at(errors)
+
         for node in running:
             self._maintaining += 1
-            self._world.spawn(self._maintain(node, name, self._course.done["counts"]))
+            self._world.spawn(maintain_at(node))
 
-    async def _maintain(self, node: str, name: str, counts: Counter[str]) -> None:
+    async def _maintain(self, node: str, name: str, counts: Counter[str]) -> Reply:
         limit_ns = max(self._work_ns, self._patience.limit_ns)
         with closing(self._world.connect(node)) as connection:
             if isinstance(self._world, Programs):
@@ -315,6 +348,7 @@ class _Runner:
             counts[f"maintenance {name}"] += 1
         elif isinstance(self._world, Programs):  # only their searches say what never succeeded
             counts[f"failed maintenance {name}"] += 1
+        return cast("Reply", reply)
 
     async def arm(self, nodes: list[str], how: str, phase: str, seed: str) -> None:
         """Arm a step that was learned; the episode is repeated with that step."""
@@ -343,6 +377,8 @@ class _Runner:
             self._course.record("fail-disk", role, error, point.pattern)
             await self._faults.fail_disk(nodes, error, point.pattern)
             self._crash_wait_ns = min(self._work_ns, max(SECOND_NS, point.wait_ns))
+        else:
+            self._course.attempt.failed(f"no {operation} was seen in the phase {phase}")
 
     # -- waits -------------------------------------------------------------------------------------
 
@@ -408,19 +444,28 @@ class _Runner:
         await wait_until(self._world, lambda: not self._maintaining, limit_ns)
 
     async def await_leader(self) -> None:
+        if not await self._await_leader():
+            self._course.attempt.failed("no node leads")
+
+    async def _await_leader(self) -> bool:
         if not self._faults.has_majority():
-            return
+            return False
         self._lost_ns, before = self._world.now_ns(), self._faults.newest_leader
         election = wait_until(self._world, self._faults.leader, self._patience.limit_ns)
         if await outage(self._world, election):
             self._course.saw(f"{await self._faults.leader() or 'another node'} leads")
             if isinstance(self._world, Programs) and self._faults.newest_leader == before:
                 self._lost_ns = -1  # perhaps there was no failover
-        else:
-            self._patience.in_vain()
-            self._faults.other_leaders.clear()  # its shard has no successor, so follow another
+            return True
+        self._patience.in_vain()
+        self._faults.other_leaders.clear()  # its shard has no successor, so follow another
+        return False
 
-    async def await_writes(self, count: str) -> bool:
+    async def await_writes(self, count: str) -> None:
+        if not await self._await_writes(int(count)):
+            self._course.attempt.failed("no write was acknowledged")
+
+    async def _await_writes(self, least: int) -> bool:
         """Wait for a write that begins from now on, and then for the rest; return whether there was
         one.
         """
@@ -440,7 +485,7 @@ class _Runner:
             self._faults.deposed = ""
         if lost_ns >= 0:
             self._patience.recovered(world.now_ns() - lost_ns)
-        least, run = int(count), signals_of(world)
+        run = signals_of(world)
         await wait_until(world, lambda: clients.writes >= least or run.has_failed, self._work_ns)
         behind = f" without {','.join(self._faults.out)}" if self._faults.out else ""
         self._course.saw(
@@ -453,6 +498,8 @@ class _Runner:
         limit_ns = min(self._work_ns, self._patience.limit_ns)
         await wait_until(self._world, lambda: self._clients.reads >= int(count), limit_ns)
         self._course.saw(f"{self._clients.reads} reads answered")
+        if int(count) and not self._clients.reads:
+            self._course.attempt.failed("no read was answered")
 
     async def await_work(self) -> None:
         """As `await_calm`; also, each workload must work again, and earlier jobs must be done."""
@@ -491,7 +538,7 @@ class _Runner:
         serving = whole if self._serve_everywhere else []
         if self._refusals is not None:
             self._refusals.count_from(calm_ns)
-        await self.await_writes(str(CALM_WRITES))
+        await self._await_writes(CALM_WRITES)
 
         def all_serve() -> bool:
             return all(node in clients.served_at for node in serving)
@@ -511,7 +558,7 @@ class _Runner:
         if not self._course.is_stuck():
             await self._replicas.await_agreement()
         if not self._course.is_stuck():  # the next fault must meet a cluster at work
-            await self.await_writes(str(CALM_WRITES))
+            await self._await_writes(CALM_WRITES)
 
     def _gap_ns(self) -> int:
         """Return how long held writes and calls that hang may keep clients from a new attempt."""

@@ -65,6 +65,8 @@ class Clients:
         """The nodes at which an operation succeeded."""
         self.unserved_at: dict[str, None] = {}
         """Those at which a write did not."""
+        self.served_ns = 0
+        """When the last acknowledged write of the whole run began."""
         self._since_ns = 0
         self._invoked_ns: dict[int, int] = {}
 
@@ -79,6 +81,8 @@ class Clients:
             self._invoked_ns[event.process] = event.time_ns
         elif event.process != NEMESIS:
             began_ns = self._invoked_ns.pop(event.process, -1)
+            if event.type == "ok" and not only_reads(event):
+                self.served_ns = max(self.served_ns, began_ns)
             if event.type == "ok" and began_ns >= self._since_ns:
                 self.writes += not only_reads(event)
                 self.reads += only_reads(event)

@@ -6,14 +6,15 @@ No request waits for its outcome, so that the next fault can come while it is on
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import closing, suppress
+from collections.abc import Sequence
+from contextlib import closing
 from typing import Any, Final, cast
 
 from cluster.requests import CrashOrder, Reply, Request
 from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.world import FileDamage, FileFaults, SpareNodes
 from harness.generator import SECOND_NS
+from nemesis.episodes.course import Course
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import Faults
 from nemesis.episodes.runner import EpisodeNemesis
@@ -36,11 +37,11 @@ class EpisodeNemesisOnReference(EpisodeNemesis):
 
 
 class ReferenceSteps(Crashes):
-    """Each verb is the method with its name. `saw` notes and counts what happened."""
+    """Each verb is the method with its name."""
 
-    def __init__(self, faults: Faults, saw: Callable[[str, str], None]) -> None:
+    def __init__(self, faults: Faults, course: Course) -> None:
         super().__init__(faults)
-        self._saw = saw
+        self._course = course
         self._spares_used: list[str] = []
 
     async def arm_point(self, nodes: list[str], how: Any, pattern: str, nth: str) -> None:
@@ -81,7 +82,7 @@ class ReferenceSteps(Crashes):
             if reply.status != "refused":
                 self._spares_used += change.get("adds", [])
                 words = " and ".join(f"{verb} {names[0]}" for verb, names in change.items())
-                self._saw(f"{leader} {words}", "changes of members")
+                self._course.saw(f"{leader} {words}", "changes of members")
             return reply.status != "refused"
 
         elects = {*nodes} - {*self._faults.out}
@@ -118,19 +119,31 @@ class ReferenceSteps(Crashes):
 
     async def hand_over(self, nodes: list[str]) -> None:
         """Ask the leader to let the first node lead."""
-        if leader := await self._faults.leader():
-            await self._ask(leader, "transfer", {"target": nodes[0]})
+        leader = await self._faults.leader()
+        if not leader:
+            self._course.attempt.failed("no node leads")
+            return
+        reply = await self._ask(leader, "transfer", {"target": nodes[0]})
+        if reply.status == "refused" and leader != nodes[0]:
+            self._course.attempt.failed(reply.message or reply.code)
 
     async def damage_log(self, nodes: Sequence[str], seed: str) -> None:
         """Kill the nodes, and invert a bit in their logs."""
+        self._course.attempt.makes_own_faults()
         await self._faults.kill(nodes)
         path = f"g{self._faults.group}/wal"
         damage = FileDamage(kind="flip", path=path, seed=int(seed), spared_bytes=TAIL_BYTES)
+        errors = {}
         for node in nodes:
-            with suppress(DamageImpossible):  # its log is too short
+            try:
                 await cast("FileFaults", self._faults.world).damage(node, damage)
+            except DamageImpossible as error:  # its log is too short
+                errors[node] = str(error)
+            else:
                 self._faults.damaged.append(node)
-                self._saw(f"a bit inverted in {path}", "damaged")
+                self._course.saw(f"a bit inverted in {path}", "damaged")
+        if len(errors) == len(nodes):
+            self._course.attempt.failed_at(errors)
 
     async def _ask(self, node: str, what: str, body: dict[str, Any]) -> Reply:
         with closing(self._faults.world.connect(node)) as connection:

@@ -27,6 +27,7 @@ from typing import Any, ClassVar, cast
 from cluster.reference.raft.configuration import Configuration
 from cluster.requests import Reply, Request
 from cluster.worlds.world import SpareNodes, World, groups_of
+from harness.checkers.run.missed_faults import FAILURE
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, Drawn, FaultKind, drawn
@@ -98,6 +99,9 @@ class MembershipNemesis(ListedNemesis):
             result = await change(world, value)
         except _Skipped as reason:
             result = {"nodes": [], "outcome": f"skipped: {reason}"}
+        is_exact = "targets" in value
+        if is_exact and result.get("outcome", "").startswith(("refused", "skipped")):
+            result[FAILURE] = result["outcome"]
         return operation.completed("info", {**value, **result})
 
     async def undo(self, world: World) -> None:

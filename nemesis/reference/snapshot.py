@@ -7,6 +7,7 @@ from typing import Any, ClassVar
 
 from cluster.requests import Request
 from cluster.worlds.world import World
+from harness.checkers.run.missed_faults import FAILURE
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Drawn, FaultKind
@@ -25,10 +26,15 @@ class SnapshotNemesis(ListedNemesis):
         """Ask every running target for a snapshot."""
         targets = await targets_of(world, operation.value)
         request = Request("inspect.snapshot", {}, operation.value.get("group", 0))
-        for node in targets:
-            if world.running(node):
-                await world.connect(node).call(request, TIMEOUT_NS)
-        return operation.completed("info", {**operation.value, "nodes": targets})
+        replies = [
+            await world.connect(node).call(request, TIMEOUT_NS)
+            for node in targets
+            if world.running(node)
+        ]
+        done = {**operation.value, "nodes": targets}
+        if "targets" in done and replies and all(reply.status != "ok" for reply in replies):
+            done[FAILURE] = replies[0].message or replies[0].code
+        return operation.completed("info", done)
 
 
 def snapshot(options: Mapping[str, Any]) -> Package:

@@ -42,7 +42,7 @@ class ExactFaults:
                 continue
             left.remove(found)
             invoked += 1
-            if self._must_strike and (why := why_missed(found)):
+            if self._must_strike and (why := why_missed(found, run)):
                 reasons.append(f"faults[{number}], {_fault_text(fault)}, never struck: {why}")
         return Verdict(
             valid="unknown" if reasons else True,

@@ -48,6 +48,25 @@ def majority_spans(events: Iterable[Event], members: Collection[str]) -> Iterato
         yield span
 
 
+def undisturbed(
+    events: Iterable[Event], members: Collection[str], elsewhere: Collection[str], since_ns: int
+) -> tuple[str, ...]:
+    """Return the nodes at which no fault explains a failure at the end of `events`.
+
+    Without a fault in force these are all, also those of other services, which are `elsewhere`.
+    With one they are the healthy majority. There are none if a fault has begun or ended since
+    `since_ns`, when the system was last seen to work.
+    """
+    faults = _InForce()
+    for event in events:
+        if isinstance(event, (Fault, Started, Stopped)):
+            before = faults.names()
+            faults.see(event)
+            if event.at_ns >= since_ns and faults.names() != before:
+                return ()
+    return faults.healthy_majority(members) if faults.names() else (*members, *elsewhere)
+
+
 class _InForce:
     def __init__(self) -> None:
         self.down: set[str] = set()
@@ -57,6 +76,9 @@ class _InForce:
         """Node and name of each fault with which Raft promises no progress: a leader with a slow
         disk still sends heartbeats.
         """
+
+    def names(self) -> set[object]:
+        return {*self.down, *self._paused, *self._cut, *self._others}
 
     def see(self, event: Event) -> None:
         if isinstance(event, Started):

@@ -2,16 +2,27 @@
 
 Many faults wait for something: a crash point, a write, a message. Others need a node that runs, or
 a link that is used. The nemesis completes them all the same, so only the record of the faults that
-took effect can tell.
+took effect can tell. A step that asks the system for something, or waits for it, reports its own
+failure (`nemesis.episodes.failed_steps`).
 """
 
 import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from cluster.trace import Started
+from harness.checkers.checker import Run
+from harness.checkers.run.healthy_majority import undisturbed
 from harness.checkers.run.struck_faults import CRASHES, MEMBERSHIP_CHANGE, StruckFault
+from harness.checkers.trace_views import rare_events
 from harness.fault_names import shown_step
 from harness.history.operation import NEMESIS, Operation
+from harness.history.writes import only_reads
+
+FAILED_STEPS: Final = "failed_steps"
+"""The field of an episode with each step that no fault kept from working, and its error."""
+FAILURE: Final = "failure"
+"""The field of another operation that worked at no node, with its error."""
 
 _DISK_ERRORS: Final = ("disk-eio", "disk-full")
 _CHANGES: Final = ("add-learner", "join", "promote", "remove", "replace")
@@ -116,9 +127,13 @@ def _outcome(begun: Begun) -> Mapping[str, Any]:
     return value if isinstance(value, dict) else {}
 
 
-def why_missed(begun: Begun) -> str:
+def why_missed(begun: Begun, run: Run) -> str:
     """Return why a fault did not strike, and what to do; ``""`` if it did, or is no fault."""
     f, value = begun.invocation.f, _outcome(begun)
+    if failed := value.get(FAILED_STEPS):
+        return "; ".join(f"its step {shown_step(step)!r} failed: {error}" for step, error in failed)
+    if FAILURE in value and not _is_explained(begun, run):
+        return f"it failed: {value[FAILURE]}"
     if f == "episode":
         step = _missed_step(begun)
         return step and f"its step {shown_step(step)!r} had no effect; change or remove that step"
@@ -130,6 +145,23 @@ def why_missed(begun: Begun) -> str:
     if f in _OF_OPERATIONS and not begun.struck and not is_undoing:
         return "it changed nothing; aim it at a node, link or file that is in use then"
     return ""
+
+
+def _is_explained(begun: Begun, run: Run) -> bool:
+    """Return whether faults explain the failure of an operation at all of its nodes."""
+    assert begun.completion is not None
+    earlier = run.history[: begun.invocation.index]
+    invoked_ns, served_ns = {}, 0
+    for operation in earlier:
+        if operation.type == "invoke":
+            invoked_ns[operation.process] = operation.time_ns
+        elif operation.type == "ok" and not only_reads(operation):
+            served_ns = max(served_ns, invoked_ns[operation.process])
+    events = [one for one in rare_events(run.trace) if one.at_ns <= begun.completion.time_ns]
+    members = {one.node for one in events if isinstance(one, Started)}
+    return {*undisturbed(events, members, (), served_ns)}.isdisjoint(
+        _outcome(begun)["nodes"] or members
+    )
 
 
 def _missed_step(begun: Begun) -> str:

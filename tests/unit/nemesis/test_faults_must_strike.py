@@ -73,6 +73,9 @@ def finished(*faults, **settings):
         ([episode("kill follower", "await-writes 2")], []),
         ([episode("arm-point follower kill reg.after_set 1", "await-crash")], []),
         ([episode("arm-point follower kill snap.trigger 1", "await-crash", "kill leader")], [0]),
+        ([episode("lead n2", "await-calm", "lead n3", "await-calm", "lead n1")], []),
+        ([episode("maintain all snapshot", "await-maintenance")], []),
+        ([fault("transfer", "follower")], []),
         ([fault("start", "n1"), fault("skew", "n1", drift_ppm=0)], []),
     ],
 )
