@@ -19,7 +19,7 @@ from pathlib import Path
 
 from cluster.masking.in_force import lift, mask_error, put_in_force
 from cluster.masking.mask import Mask, Secrets, is_ordinary
-from cluster.worlds.linux.programs import module_path
+from cluster.python_path import module_path
 from cluster.worlds.linux.sparse_files import copy_file, data_blocks
 from cluster.worlds.log_times import TIMES
 

@@ -64,6 +64,7 @@ try:
     if not __package__:
         sys.path.append(str(Path(__file__).resolve().parents[2]))
     from cluster.long_waits import LAST_RESORTS
+    from cluster.python_path import restore_python_path
     from commands.cli import main as run_command_line
     from commands.cli.client_watch import allow_watching
     from commands.cli.ending import exit_at_once, exit_in_time
@@ -77,6 +78,7 @@ except ImportError as error:
     sys.stderr.write(f"reprise: {error}; the environment is damaged: {remedy}\n")
     sys.exit(254)
 
+restore_python_path()
 allow_watching()
 LAST_RESORTS.append(exit_at_once)
 

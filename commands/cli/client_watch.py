@@ -55,6 +55,7 @@ def _note_end(path: str) -> None:
 
 def _fork(system: str) -> str:
     """Return the path of the note in the child; the parent does not return."""
+    from cluster.python_path import hidden_python_path
     from cluster.worlds.linux import linux_calls  # this file also runs as a script
 
     note, parent = linux_calls.memfd_create("note", 0), os.getpid()
@@ -65,7 +66,8 @@ def _fork(system: str) -> str:
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {*_PASSED_ON, signal.SIGCHLD})
     if child := os.fork():
         words = [sys.executable, "-P", __file__, str(child), str(note), system]
-        os.execv(sys.executable, words)  # noqa: S606 - this file
+        with hidden_python_path():
+            os.execv(sys.executable, words)  # noqa: S606 - this file
     os.close(note)
     ctypes.CDLL(None).prctl(_SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
     if os.getppid() != parent:
@@ -77,7 +79,8 @@ def _fork(system: str) -> str:
     signal.pthread_sigmask(signal.SIG_SETMASK, before)
     if has_threads:  # they are gone, and whatever waits for one would hang
         again = [sys.executable, *sys.orig_argv[1:]]
-        os.execve(sys.executable, again, {**os.environ, _VARIABLE: path})  # noqa: S606
+        with hidden_python_path():
+            os.execve(sys.executable, again, {**os.environ, _VARIABLE: path})  # noqa: S606
     return path
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from cluster.python_path import hidden_python_path
 from commands.cli.help_page import Command
 from commands.cli.leftover_processes import run_to_end
 from harness.errors import UserMistake
@@ -62,4 +63,5 @@ def command(
     count = (os.cpu_count() or 1) + (0 if quick else 2)  # tests of real processes mostly wait
     workers = [] if {"-n", "--pdb", "-s"} & set(pytest_arguments) else ["-n", str(count)]
     pytest = [sys.executable, "-m", "pytest", *workers, *tier, *selection, *pytest_arguments]
-    return run_to_end(pytest, _ROOT)
+    with hidden_python_path():
+        return run_to_end(pytest, _ROOT)

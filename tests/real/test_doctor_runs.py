@@ -93,6 +93,7 @@ def test_a_disk_that_cannot_set_times_does_not_work(monkeypatch, tmp_path: Path)
     """It can be mounted and written, but PostgreSQL would not start on it."""
     (tmp_path / "sitecustomize.py").write_text(BROKEN_DISK)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.syspath_prepend(tmp_path)
 
     outcomes = run_probes({name: PROBES[name] for name in ("isolated hosts", "mounted disks")})
 

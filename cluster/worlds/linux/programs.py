@@ -14,7 +14,7 @@ from functools import cache
 from pathlib import Path
 from typing import Protocol
 
-import cluster
+from cluster.python_path import module_path as module_path  # noqa: PLC0414 - exported here too
 from cluster.worlds.errors import WorldFailed
 
 _SYSTEM_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
@@ -29,14 +29,6 @@ PACKAGES = {
     "nft": "nftables",
 }
 """Program -> Debian's package."""
-
-
-def module_path() -> str:
-    """Return a PYTHONPATH with which ``python -m cluster...`` finds these packages, not others of
-    their names.
-    """
-    own = str(Path(cluster.__file__).parent.parent)
-    return os.pathsep.join(filter(None, [own, os.environ.get("PYTHONPATH", "")]))
 
 
 def search_path() -> str:
@@ -116,7 +108,8 @@ def in_namespace(namespace: str, words: Sequence[str]) -> list[str]:
 
 def works_apart(words: Sequence[str], text: str) -> bool:
     """Return whether a command with this input succeeds in a temporary network namespace."""
-    as_root = ["--user", "--map-root-user"] if os.geteuid() else []
+    # In a user namespace, the root that sudo gives could not read the private home of its user.
+    as_root = ["--user", "--map-root-user"] if os.geteuid() and not elevation() else []
     try:
         LocalRunner()(["unshare", *as_root, "--net", *words], text)
     except WorldFailed:

@@ -18,8 +18,9 @@ from zlib import crc32
 import msgspec
 
 from cluster.decoding import prepared
+from cluster.python_path import module_path
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner, elevation, in_namespace, module_path
+from cluster.worlds.linux.programs import LocalRunner, elevation, in_namespace
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
 from cluster.worlds.network.packet_queue_daemon import Counts, Order
 from cluster.worlds.network.packet_queue_duplicates import DOUBLE_MARK

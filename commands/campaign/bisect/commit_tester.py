@@ -18,6 +18,7 @@ import msgspec
 
 from cluster.decoding import prepared
 from cluster.masking.mask import STARS, Secrets
+from cluster.python_path import hidden_python_path
 from cluster.systems.secrets_around import secrets_around
 from cluster.worlds.masked_folder import masking
 from commands.campaign.bisect.clone import Clone, own_environment
@@ -97,7 +98,9 @@ class CommitTester(msgspec.Struct, kw_only=True):
         answer = file.with_name(ANSWER_FILE)
         answer.write_bytes(b"")
         code = f"from {work.__module__} import {work.__name__} as work; work({str(file)!r})"
-        exit_code = self._call([sys.executable, "-P", "-c", code], log)
+        restore = "from cluster.python_path import restore_python_path; restore_python_path()"
+        with hidden_python_path():
+            exit_code = self._call([sys.executable, "-P", "-c", f"{restore}; {code}"], log)
         return answer.read_bytes(), exit_code
 
     def _secrets(self) -> Secrets:

@@ -16,11 +16,12 @@ from typing import Any, Final
 
 import tomli_w
 
+from cluster.python_path import module_path
 from cluster.systems.compose.engine import NO_PULL, compose_command
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
 from cluster.worlds.linux.machine_speed import slowdown
-from cluster.worlds.linux.programs import missing_programs, module_path, not_installed
+from cluster.worlds.linux.programs import missing_programs, not_installed
 from cluster.worlds.network.silence import why_not_silent
 from cluster.worlds.platforms import require_simulator
 from cluster.worlds.system.reply_cutter import why_no_redirection

@@ -18,6 +18,7 @@ from multiprocessing import resource_tracker
 from pathlib import Path
 from typing import Any, Final
 
+from cluster.python_path import restore_python_path
 from commands.campaign.run.isolation import ensure_isolation
 from commands.campaign.run.worker_process import end_with_parent
 
@@ -96,6 +97,7 @@ def _resume(call_descriptor: int, parent_descriptor: int) -> None:
         os.read(parent_descriptor, 1)
         os._exit(1)
 
+    restore_python_path()
     threading.Thread(target=exit_after_parent, daemon=True).start()
     with os.fdopen(call_descriptor, "rb") as file:
         call = pickle.load(file)  # noqa: S301 - written by this process

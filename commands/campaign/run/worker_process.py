@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any, Final
 from weakref import WeakSet
 
+from cluster.python_path import hidden_python_path
 from cluster.worlds.disks.mounted.mount_table import ending_disks_of
 from commands.campaign.project.extensions import registered_files, reload
 from commands.campaign.run.cutting_off import STOP_FLAG
@@ -59,7 +60,7 @@ class WorkerProcess:
         # The fork server may be older than the user's files and this environment.
         given = (theirs, stop_flag, registered_files(), dict(os.environ), self.note.path)
         self._process = context.Process(target=_serve, args=given)
-        with theirs:
+        with theirs, hidden_python_path():
             self._process.start()
 
     def send(self, call: Callable[[], Any]) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import pickle
 import subprocess
 import sys
@@ -12,21 +13,21 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.python_path import module_path
 from cluster.worlds.disks.recorded_operations import Operation, Recording, TooLong
 from cluster.worlds.errors import WorldFailed
-
-_ROOT = str(Path(__file__).parents[4])
 
 
 class OutsideRecorder:
     """Records the changes below `folder`; see `__main__`. Methods raise WorldFailed."""
 
     def __init__(self, folder: Path, data: Path, tracebacks: Path) -> None:
-        start = f"import sys; sys.path.insert(0, {_ROOT!r}); import {__package__}.__main__ as m"
+        start = f"import {__package__}.__main__ as m"
         self._process = subprocess.Popen(
             [sys.executable, "-P", "-c", f"{start}; m.main()", folder, data, tracebacks],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
+            env={**os.environ, "PYTHONPATH": module_path()},
             start_new_session=True,
         )
 

@@ -13,10 +13,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from cluster.python_path import hidden_python_path, module_path
 from cluster.worlds.disks.mounted.power_disk import require_fuse, require_mount
 from cluster.worlds.errors import HostUnfit, WorldFailed
 from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.linux.programs import PACKAGES, missing_programs, module_path
+from cluster.worlds.linux.programs import PACKAGES, missing_programs
 from cluster.worlds.linux.waits import TOOL_S, run_within
 from cluster.worlds.platforms import linux_obstacle, require_linux, why_no_namespaces
 
@@ -39,7 +40,8 @@ def enter_user_namespace(arguments: Sequence[str] = ()) -> None:
     sys.stdout.flush()
     sys.stderr.flush()
     command = [sys.executable, *(arguments or sys.orig_argv[1:])]
-    os.execvp(_ENTER[0], [*_ENTER, "--", *_WITH_LOOPBACK, *command])  # noqa: S606
+    with hidden_python_path():
+        os.execvp(_ENTER[0], [*_ENTER, "--", *_WITH_LOOPBACK, *command])  # noqa: S606
 
 
 def require_isolation() -> None:

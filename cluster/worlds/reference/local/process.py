@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from cluster.python_path import module_path
 from cluster.worlds.linux import linux_calls
-from cluster.worlds.linux.programs import module_path
 from cluster.worlds.reference.processes.host import AwaitedProcess, ExitCallback
 
 _KILLED_S = 5.0
