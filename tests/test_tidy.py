@@ -68,6 +68,8 @@ EDGES = {
     "cluster/worlds/network/node_tables.py": "runs nft for all nodes at once",
     "cluster/worlds/network/packet_queue.py": "starts the daemon that holds packets",
     "cluster/worlds/network/packet_queue_daemon.py": "packets of the kernel, in real time",
+    "cluster/worlds/network/packet_queue_duplicates.py": "sends real packets",
+    "cluster/python_path.py": "sets a variable for child processes",
     "cluster/worlds/linux/programs.py": "runs programs of the host",
     "cluster/worlds/linux/repair_journal.py": (
         "knows the process that a change of the host belongs to"

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import shlex
-from collections import Counter
 from collections.abc import Callable
-from contextlib import closing
 from typing import Any, ClassVar, Final, cast
 
 import msgspec
 
 from cluster.node_names import service_of
-from cluster.requests import Reply, Request
 from cluster.worlds import time_spent
 from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.look import Looks
@@ -38,6 +35,7 @@ from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.failed_steps import Attempt
 from nemesis.episodes.faults import MS_NS, Faults
 from nemesis.episodes.install_watch import InstallWatch
+from nemesis.episodes.maintenance_steps import MaintenanceSteps
 from nemesis.episodes.majority_steps import MajoritySteps
 from nemesis.episodes.message_steps import MessageSteps
 from nemesis.episodes.place_watch import PlaceWatch
@@ -148,7 +146,12 @@ class _Runner:
         self._lost_ns = -1
         """Since when the cluster is without its leader; -1: it is not."""
         self._crash_wait_ns = 0
-        self._maintaining = 0
+        self._maintenance = MaintenanceSteps(
+            self._faults,
+            self._course,
+            self._crashes,
+            lambda: max(self._work_ns, self._patience.limit_ns),
+        )
         self._messages = MessageSteps(self._faults, self._course, self._work_ns)
         self._work = WorkSteps(self._faults, clients, self._course)
         self._children = ChildSteps(self._faults, self._course)
@@ -158,7 +161,7 @@ class _Runner:
         rollbacks = RollbackSteps(self._faults, self._course, self.await_calm, self._await_writes)
         self._parts = (
             *(self, self._messages, self._work, self._children, self._crashes, self._faults),
-            *(self._replicas, self._installs, rollbacks),
+            *(self._replicas, self._installs, rollbacks, self._maintenance),
             MajoritySteps(self._faults, clients, self._course),
         )
         self._signals, self._settings = signals_of(world), settings_of(world)
@@ -194,7 +197,7 @@ class _Runner:
         if self._course.coming:
             self._note_cut()
         if is_exact:  # an operation that nobody awaits must not fail unseen
-            await wait_until(self._world, lambda: not self._maintaining, REACTION_NS)
+            await wait_until(self._world, self._maintenance.is_idle, REACTION_NS)
         if self._signals.differing_replicas:  # no calm has followed, but the finding names installs
             self._installs.all_have_caught_up()
         if self._course.is_stuck() and isinstance(self._world, Looks):
@@ -315,40 +318,7 @@ class _Runner:
         else:
             self._course.attempt.failed(f"{leader or 'no node'} leads, not {node}")
 
-    # -- maintenance and crash points --------------------------------------------------------------
-
-    async def maintain(self, nodes: list[str], name: str) -> None:
-        """Begin the operation at each of the nodes, and go on."""
-        running = [node for node in nodes if self._world.running(node)]
-        self._faults.note(running)
-        self._crashes.enter(running, name)
-        attempt, counts, errors = self._course.attempt, self._course.done["counts"], {}
-
-        async def maintain_at(node: str) -> None:
-            reply = await self._maintain(node, name, counts)
-            if reply.status != "ok":
-                errors[node] = reply.message or reply.code
-            if len(errors) == len(running):
-                attempt.failed_at(errors)
-
-        for node in running:
-            self._maintaining += 1
-            self._world.spawn(maintain_at(node))
-
-    async def _maintain(self, node: str, name: str, counts: Counter[str]) -> Reply:
-        limit_ns = max(self._work_ns, self._patience.limit_ns)
-        with closing(self._world.connect(node)) as connection:
-            if isinstance(self._world, Programs):
-                reply = await cast("Any", connection).invoke(name, (), limit_ns)
-            else:
-                request = Request(f"inspect.{name}", {}, self._faults.group)
-                reply = await connection.call(request, limit_ns)
-        self._maintaining -= 1
-        if reply.status == "ok":
-            counts[f"maintenance {name}"] += 1
-        elif isinstance(self._world, Programs):  # only their searches say what never succeeded
-            counts[f"failed maintenance {name}"] += 1
-        return cast("Reply", reply)
+    # -- crash points ------------------------------------------------------------------------------
 
     async def arm(self, nodes: list[str], how: str, phase: str, seed: str) -> None:
         """Arm a step that was learned; the episode is repeated with that step."""
@@ -438,10 +408,6 @@ class _Runner:
 
         self._clients.count_from(self._world.now_ns())
         await wait_until(self._world, reacted, REACTION_NS)
-
-    async def await_maintenance(self) -> None:
-        limit_ns = max(self._work_ns, self._patience.limit_ns)
-        await wait_until(self._world, lambda: not self._maintaining, limit_ns)
 
     async def await_leader(self) -> None:
         if not await self._await_leader():

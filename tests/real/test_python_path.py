@@ -25,6 +25,13 @@ system = "./mydb.py"
 nemesis = ["none"]
 time_limit_s = 0.5
 """
+LIBRARY = """
+def write(data):
+    for name in "abc":
+        with open(f"{data}/{name}", "w") as file:
+            file.write(name)
+        print(name, flush=True)
+"""
 SEARCH = "search register --system ./mydb.py --nemesis none --time-limit 0.5 --seeds 2 --jobs 2"
 COMMANDS = {
     "local": ["run", "--scenario", "scenario.toml", "--world", "local"],
@@ -33,7 +40,7 @@ COMMANDS = {
     "night": ["nightly", "plan.toml"],
     "explore": [
         *("explore", "--run", "python3 -c 'import theirs; theirs.write(\"{data}\")'"),
-        *("--check", "python3 -c 'import theirs'"),
+        *("--check", "python3 -c 'import theirs' {data}"),
     ],
 }
 
@@ -48,7 +55,7 @@ def test_a_program_imports_from_the_python_path_of_the_user(command, tmp_path, r
     for name in ("cluster", "harness", "msgspec"):
         (library / name).mkdir(parents=True)
         (library / name / "__init__.py").write_text("raise SystemExit('a stranger')")
-    (library / "theirs.py").write_text("def write(data): open(data + '/a', 'w').write('a')")
+    (library / "theirs.py").write_text(LIBRARY)
     (tmp_path / "scenario.toml").write_text(SCENARIO)
     (tmp_path / "plan.toml").write_text(PLAN)
 
