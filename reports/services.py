@@ -4,6 +4,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.node_names import OWN, by_service
+from harness.checkers.run.episode_facts import AFTER_FIRST_START
+from harness.checkers.run.unused_disks import TRUSTED_FILES, some_files
 from harness.run_result import RunResult
 from reports.wording import version_phrase
 
@@ -59,4 +61,20 @@ def limit_phrases(results: RunResult) -> list[str]:
         f"no request went to {store}: its client does not support this workload"
         for store in results.idle_stores
     ]
-    return [*idle, *results.not_honoured, *filter(None, [slowdown_phrase(results)])]
+    slowdown = filter(None, [slowdown_phrase(results)])
+    return [*idle, *results.not_honoured, *_trusted_files(results), *slowdown]
+
+
+def _trusted_files(results: RunResult) -> list[str]:
+    """Return which files of first starts no power loss could take. They explain no failure."""
+    phrases = []
+    for service, files in results.facts.get(TRUSTED_FILES, {}).items():
+        state = results.get("everyday", {}).get(service, {}).get(AFTER_FIRST_START, "")
+        if results.valid is not False and not state.startswith("tried"):
+            start, role = ("", "all") if service == OWN else (f" of {service}", service)
+            phrases.append(
+                f"power losses kept files that the first start{start} never synced "
+                f'({some_files(sorted(files))}); the step "first-power {role}" tests them: '
+                "see docs/power-loss.md"
+            )
+    return phrases

@@ -88,6 +88,7 @@ class _EntryAuthor(ProgramAuthor):
             everyday.MAINTENANCE: lambda: maintenance_steps("all", self.scope.maintenance),
             everyday.MISSED_WRITES: self._missed_writes,
             everyday.WRONG_CLOCK: self.wrong_clocks,
+            everyday.FIRST_POWER_LOSS: lambda: [f"{fault.verb} all"],
             everyday.OLD_DISK: lambda: [f"roll-back {self._victim}"],
             everyday.REPLAY: self._replays,
             everyday.SNAPSHOT_TRANSFER: self._transfer,
@@ -319,7 +320,8 @@ def everyday_episodes(
             ENTRY: entry.name,
             "steps": draw_entry(entry, order[0], rate_hz, context.random, is_repeat=is_repeat),
             "order": order,
-            "end_ns": entry.target.scope.end_ns,
+            # Its step is never skipped, or another power loss would take the files unannounced.
+            "end_ns": 0 if entry.fault == everyday.FIRST_POWER_LOSS else entry.target.scope.end_ns,
         }
         return {"f": EPISODE, "value": value}
 

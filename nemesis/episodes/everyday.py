@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from cluster.node_names import service_of
-from harness.checkers.run.episode_facts import LARGE_TRANSFER, TRANSFER
+from harness.checkers.run.episode_facts import AFTER_FIRST_START, LARGE_TRANSFER, TRANSFER
 from harness.list_entries import (
     BUSY,
     CATCHING_UP,
@@ -33,6 +33,7 @@ from harness.list_entries import (
 )
 from nemesis.episodes.random_names import with_random_names_joined
 from nemesis.episodes.schedule import Scope
+from nemesis.episodes.steps import FIRST_POWER
 
 EVERYDAY: Final = "everyday faults"
 """The kind of run whose episodes are entries."""
@@ -80,6 +81,8 @@ LONG_OUTAGE: Final = Fault("long outage", "kill", ("kill",), 3, outage_s=10.0, t
 """Work that a kill has left half done is taken up when others may have forgotten it."""
 PARTITION: Final = Fault("partition", "cut", ("cut",), 3, outage_s=OUTAGE_MIN_S)
 POWER_LOSS: Final = Fault("power loss", "power", ("power",), 5)
+FIRST_POWER_LOSS: Final = Fault(AFTER_FIRST_START, FIRST_POWER, ("power",), 2)
+"""It comes before the other entries of its seed: soon Linux would have written the files back."""
 MESSAGE_CRASHES: Final = Fault("crashes at messages", AT_MESSAGE, ("kill", AT_MESSAGE), 4)
 LONG_PAUSE: Final = Fault("long pause", "pause", ("pause",), 0, outage_s=OUTAGE_MIN_S)
 PAUSE_AMONG_PEERS: Final = LONG_PAUSE._replace(turns=2)
@@ -107,7 +110,7 @@ MEMBER_IS_OUT: Final = Fault("restart while a member is out", "remove", ("remove
 MINORITY_IS_DOWN: Final = Fault("restart while a minority is down", "kill", ("kill",), 5)
 OF_ALL_NODES: Final = (
     *(BURST, MAINTENANCE, IDLE_RESTARTS, MESSAGE_CRASHES, WRONG_CLOCK),
-    *(CLOCK_WAS_AHEAD, MINORITY_IS_DOWN, MEMBER_IS_OUT),
+    *(CLOCK_WAS_AHEAD, MINORITY_IS_DOWN, MEMBER_IS_OUT, FIRST_POWER_LOSS),
 )
 """These are not for a role."""
 OF_FOLLOWERS: Final = (MISSED_WRITES, OLD_DISK, SNAPSHOT_TRANSFER)
@@ -193,6 +196,11 @@ class Entry(NamedTuple):
 def is_at_messages(entry: str) -> bool:
     """Return whether the entry with this name has a crash for each kind of message."""
     return target_and_fault(entry)[1] in (MESSAGE_CRASHES.name, LOST_REPLIES.name)
+
+
+def is_after_first_start(entry: str) -> bool:
+    """Return whether the entry with this name takes the files of a first start."""
+    return target_and_fault(entry)[1] == FIRST_POWER_LOSS.name
 
 
 def needs_transfer(entry: str) -> bool:
@@ -304,6 +312,8 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
             # A cluster has time for few entries, so the first ones should not be near twins.
             is_twin = target.role == "leader" or (bool(target.role) and fault.verb == "kill")
             return entry.cost_s * (2 * turn - 1) * (2 if is_twin else 1)
+        if fault == FIRST_POWER_LOSS and not target.scope.among_services:
+            return 0
         if fault in (BURST, MAINTENANCE, MISSED_WRITES):  # they show the places
             return 1
         if fault == KILL and target.role == "follower":

@@ -34,6 +34,7 @@ from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.failed_steps import Attempt
 from nemesis.episodes.faults import MS_NS, Faults
+from nemesis.episodes.first_power import FirstPower
 from nemesis.episodes.install_watch import InstallWatch
 from nemesis.episodes.maintenance_steps import MaintenanceSteps
 from nemesis.episodes.majority_steps import MajoritySteps
@@ -163,6 +164,7 @@ class _Runner:
             *(self, self._messages, self._work, self._children, self._crashes, self._faults),
             *(self._replicas, self._installs, rollbacks, self._maintenance),
             MajoritySteps(self._faults, clients, self._course),
+            FirstPower(self._faults, self._course, self.await_writes),
         )
         self._signals, self._settings = signals_of(world), settings_of(world)
         self._end_ns = 0

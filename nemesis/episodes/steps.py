@@ -28,6 +28,9 @@ from nemesis.targets import service_words
 EPISODE: Final = "episode"
 """The operation of the nemesis."""
 
+FIRST_POWER: Final = "first-power"
+"""The one verb that a world must know of before its nodes start."""
+
 ROLES: Final = (
     "leader",
     "follower",
@@ -67,6 +70,7 @@ class Verb(msgspec.Struct, frozen=True):
 VERBS: Final = {
     "kill": Verb(("ROLE",), "kill"),
     "power": Verb(("ROLE",), "power"),
+    FIRST_POWER: Verb(("ROLE",), "first-power"),
     "kill-process": Verb(("ROLE", "NUMBER"), "process-kills"),
     "kill-child": Verb(("ROLE", "NUMBER"), "process-kills"),
     "stop": Verb(("ROLE",), "clean-stop"),

@@ -10,6 +10,7 @@ _ABILITIES = {
     "disk-faults",
     "disk-ledger",
     "file-faults",
+    "first-power",
     "hold-writes",
     "kill",
     "limit-disk",

@@ -7,7 +7,7 @@ import itertools
 import shutil
 import signal
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -38,12 +38,20 @@ class CommandEnd(NamedTuple):
 class ContainerCommands:
     """The test commands of one run."""
 
-    def __init__(self, slots: Mapping[str, NodeSlot], setup_s: float) -> None:
-        self._slots, self._setup_s = slots, setup_s
+    def __init__(
+        self,
+        slots: Mapping[str, NodeSlot],
+        setup_s: float,
+        end_first_start: Callable[[], Awaitable[None]],
+    ) -> None:
+        self._slots, self._setup_s, self._end_first_start = slots, setup_s, end_first_start
         self._numbers = itertools.count(1)
 
     async def await_setup(self) -> None:
-        """Wait until a program has reported ``setup_complete``. Raises WorldFailed."""
+        """Wait until a program has reported ``setup_complete``, with which the first start ends.
+        Raises WorldFailed.
+        """
+        await asyncio.gather(*(slot.host.begin_first_start() for slot in self._slots.values()))
         end_s = time.monotonic() + self._setup_s
         with named_wait(f"setup_complete from one of {', '.join(self._slots)}"):
             while not any(slot.has_completed_setup() for slot in self._slots.values()):
@@ -60,7 +68,7 @@ class ContainerCommands:
                         "or raise ready_timeout_s"
                     )
                 await asyncio.sleep(_LOOK_S)
-        await asyncio.gather(*(slot.host.settle() for slot in self._slots.values()))
+        await self._end_first_start()
 
     def able(self, nodes: Sequence[str]) -> list[str]:
         """Return those of `nodes` at which a command can begin now."""

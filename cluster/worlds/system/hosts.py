@@ -110,6 +110,14 @@ class SystemHost(Protocol):
     async def settle(self) -> None:
         """Fsync every file and directory once."""
 
+    async def begin_first_start(self) -> None:
+        """Note from now on who writes to the disk, and when."""
+
+    async def end_first_start(self, *, is_trusted: bool) -> None:
+        """Make durable what hooks have written, and what Linux would have written back by now. If
+        the first start `is_trusted`, so is all else.
+        """
+
 
 @runtime_checkable
 class HostOnThisMachine(Protocol):

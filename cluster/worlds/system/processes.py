@@ -81,6 +81,10 @@ class NodeProcesses(FaultTimeline):
         """How long it took to prepare all nodes and to start them."""
         self.out_of_reach: dict[str, list[str]] = {}
         """Node -> `LostWork.out_of_reach` of the last power loss that had such files."""
+        self.untrusted: frozenset[str] = frozenset()
+        """The nodes that can lose what they write in their first start; set it before that."""
+        self.first_files: dict[str, list[str]] = {}
+        """Node -> `LostWork.first_files` of its first power loss."""
         self.late_jobs: list[str] = []
         """The nodes that have ended like a job, but under load."""
 
@@ -348,6 +352,7 @@ class NodeProcesses(FaultTimeline):
         if lost.files or lost.names:
             files, names = tuple(lost.files), tuple(lost.names)
             self._record(WorkLost(node=node, incarnation=incarnation, files=files, names=names))
+        self.first_files.setdefault(node, lost.first_files)
         if lost.out_of_reach:
             self.out_of_reach[node] = lost.out_of_reach
         if lost.zeros:

@@ -93,7 +93,7 @@ class SystemWorld(Recovery):
         self.failover_ns = round(system.failover_timeout_s * 1e9)
         self.client_nodes = client_nodes(system, own)
         self._first_versions = [*first_versions] or [*self.versions[:1]] * own
-        self.commands = ContainerCommands(self._slots, first_start_s(system))
+        self.commands = ContainerCommands(self._slots, first_start_s(system), self._end_first_start)
         self._folder = folder
         self._secrets = RunSecrets(folder, is_guarded=True)
         self._has_clients = True
@@ -172,9 +172,17 @@ class SystemWorld(Recovery):
                 await self._first_start(slots)
             self.first_start_ns = self.now_ns() - began_ns
             await self._set_up(name)
-        await asyncio.gather(*(slot.host.settle() for slot in self._slots.values()))
+        await self._end_first_start()
         self._is_up = True
         await asyncio.gather(*(watch.look_once() for watch in self._port_watches()))
+
+    async def _end_first_start(self) -> None:
+        await asyncio.gather(
+            *(
+                slot.host.end_first_start(is_trusted=name not in self.untrusted)
+                for name, slot in self._slots.items()
+            )
+        )
 
     async def _set_up(self, name: str) -> None:
         slots = self._slots_of(name)
@@ -203,6 +211,7 @@ class SystemWorld(Recovery):
 
     async def _prepare(self, slots: Sequence[NodeSlot]) -> None:
         await asyncio.gather(*(prepare(self.system, slot, self._thread) for slot in slots))
+        await asyncio.gather(*(slot.host.begin_first_start() for slot in slots))
 
     def begin(self, settings: RunSettings, exit_rules: ExitRules) -> None:
         """Let the run begin now: preparing a system takes seconds, and faults have times."""

@@ -129,6 +129,10 @@ class Checklist:
         whole = [] if self.is_repeating else filter(self._fills_a_seed, entries)
         return {one: tuple(sorted(tried.get(one, ()))) for one in whole}
 
+    def reserve(self, number: int, entries: Sequence[str]) -> None:
+        """Note that a seed has `entries` anyway. It takes no turn of the list."""
+        self._turns[number] = _Turn(entries, is_repeat=False)
+
     def learn(self, number: int, record: RunRecord) -> None:
         """Take the `record` of a seed. What it has not completed, or not judged, is due again."""
         turn, facts = self._turns[number], record.facts

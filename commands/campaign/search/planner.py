@@ -170,7 +170,12 @@ class Planner:
     def _recall_entries(self, record: RunRecord) -> None:
         """Plan an earlier seed again, to know which entries of the list it had."""
         number = record.seed - self.scenario.seed
-        if ENTRIES_BEGUN in record.facts and (due := self._due(number)):
+        if ENTRIES_BEGUN not in record.facts:
+            return
+        if (alone := self._attempt(number, {}).scenario).kind == CRASH:
+            self.checklist.reserve(number, alone.drawn.entries)
+            self.checklist.learn(number, record)
+        elif due := self._due(number):
             self._hand_out(self._attempt(number, due))
             self.checklist.learn(number, record)
 
@@ -231,7 +236,9 @@ class Planner:
         self._number += 1
         if self._lasting_exits:
             fresh = _with_drawn(fresh, lasting_exits=tuple(self._lasting_exits))
-        if due and fresh.scenario.drawn.entries:
+        if fresh.scenario.kind == CRASH and fresh.scenario.drawn.entries:
+            self.checklist.reserve(fresh.number, fresh.scenario.drawn.entries)
+        elif due and fresh.scenario.drawn.entries:
             fresh = self._hand_out(fresh)
         return self.steering.attempt(fresh) if self.mode.steered else fresh
 
@@ -251,7 +258,8 @@ class Planner:
     def learn_from_seed(self, result: AttemptResult) -> tuple[Cell, ...]:
         """Return the cells that no earlier seed has covered."""
         scenario, has_passed = result.attempt.scenario, result.record.valid is True
-        if (number := result.attempt.number) in self._listed:
+        is_reserved = scenario.kind == CRASH and bool(scenario.drawn.entries)
+        if (number := result.attempt.number) in self._listed or is_reserved:
             self.checklist.learn(number, result.record)
         if number in self._lives:
             self.checklist.learn_from_life(self._lives[number], result.record)

@@ -52,7 +52,8 @@ _FULL: Final = Load((5000.0,))
 
 CRASH: Final = "crash"
 """A moment of load, and then the crash of all nodes that ends every run with episodes. It is the
-cheapest run that can lose a write, so a long search begins with it.
+cheapest run that can lose a write, so a long search begins with it. It also has the entry that
+takes the files of a first start, for which the list of a cluster would begin too late.
 """
 FULL_SPEED: Final = "full speed"
 ONE_NODE: Final = "one node"

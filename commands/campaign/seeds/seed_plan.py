@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from cluster.node_names import OWN
 from cluster.systems.services import all_nodes, tells_leader
 from cluster.systems.system import System
 from cluster.worlds.system.abilities import abilities
@@ -26,7 +27,7 @@ from commands.campaign.systems.joint_scenarios import with_workloads
 from commands.campaign.systems.options import VALUE_BYTES
 from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.run.episode_facts import LARGE_TRANSFER
-from harness.list_entries import fault_and_place, target_and_fault
+from harness.list_entries import entry_name, fault_and_place, target_and_fault
 from harness.scenario import (
     ALL_NEMESES,
     NO_NEMESIS,
@@ -38,7 +39,14 @@ from harness.scenario import (
     workloads_in,
 )
 from nemesis.catalogue import nemeses_in
-from nemesis.episodes.everyday import EVERYDAY, Seen, beside_crash_states, needs_transfer
+from nemesis.episodes.everyday import (
+    EVERYDAY,
+    FIRST_POWER_LOSS,
+    Seen,
+    beside_crash_states,
+    is_after_first_start,
+    needs_transfer,
+)
 from nemesis.episodes.program_schedule import MESSAGES, possible_openings
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
@@ -297,6 +305,9 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
     if kind == EVERYDAY:
         entries = _entries(place.due, _entry_seconds(plan, system, place))
         return replace(plan, drawn=replace(plan.drawn, entries=entries))
+    first_power_loss = entry_name(OWN, FIRST_POWER_LOSS.name)
+    if kind == kinds.CRASH and first_power_loss in listed_faults(given, system, {}):
+        return replace(plan, drawn=replace(plan.drawn, entries=(first_power_loss,)))
     if kind not in (EPISODES, kinds.ONE_NODE):
         return plan
     scope = episode_scope(resolve(plan, system))
@@ -315,7 +326,7 @@ def _entries(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
         if cost_s <= seconds or not taken:
             taken.append(entry)
             seconds -= cost_s
-    return tuple(taken)
+    return tuple(sorted(taken, key=lambda entry: not is_after_first_start(entry)))
 
 
 def _entry_seconds(plan: Scenario, system: System, place: Place) -> float:

@@ -27,7 +27,7 @@ def list_for(system: System, scopes: Iterable[Scope], settle_s: float, seen: See
     entries: list[Entry] = []
     for scope in scopes:
         kind = kind_of(system, service_of(scope.nodes[0]))
-        is_dependency = _is_dependency(system, scope.nodes[0])
+        is_dependency = is_of_dependency(system, scope.nodes[0])
         service = Target(scope, is_dependency, has_client(kind), is_worker(kind))
         faults = [one for one in _faults_of(system, service) if service.allows(one)]
         targets = [service]
@@ -54,7 +54,7 @@ def _faults_of(system: System, service: Target) -> Iterator[Fault]:
     if service.is_dependency:
         return
     if not service.is_worker:  # others may depend on it all the same
-        yield everyday.POWER_LOSS
+        yield from (everyday.POWER_LOSS, everyday.FIRST_POWER_LOSS)
         if is_cluster or not is_own:
             yield everyday.PARTITION
     yield from (everyday.IDLE_RESTARTS, everyday.WRONG_CLOCK)
@@ -82,7 +82,8 @@ def _of_a_store(system: System, scope: Scope, *, is_cluster: bool) -> Iterator[F
         yield everyday.MINORITY_IS_DOWN
 
 
-def _is_dependency(system: System, node: str) -> bool:
+def is_of_dependency(system: System, node: str) -> bool:
+    """Return whether `node` runs a database that the system only uses."""
     if containers := containers_of(system):
         return bool(services_of(system)) and is_database(containers[node])
     return issubclass(kind_of(system, service_of(node)), Dependency)

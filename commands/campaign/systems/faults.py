@@ -6,6 +6,7 @@ from collections.abc import Collection
 
 import msgspec
 
+from cluster.node_names import service_of
 from cluster.systems.described import DescribedService
 from cluster.systems.services import further_nodes, services_of
 from cluster.systems.shipped import Shipped
@@ -28,7 +29,8 @@ from harness.runner.client import Nemesis
 from harness.scenario import ALL_NEMESES, Drawn, Scenario, workloads_in
 from nemesis.catalogue import nemeses_in, strikes_of
 from nemesis.episodes.entry_steps import everyday_episodes
-from nemesis.episodes.everyday import EVERYDAY, Entry, Seen
+from nemesis.episodes.everyday import EVERYDAY, Entry, Seen, is_after_first_start
+from nemesis.episodes.first_power import services_hit
 from nemesis.episodes.program_schedule import (
     MESSAGES,
     OPENINGS,
@@ -37,7 +39,7 @@ from nemesis.episodes.program_schedule import (
     program_openings,
 )
 from nemesis.episodes.schedule import EPISODES, Scope
-from nemesis.episodes.steps import VERBS
+from nemesis.episodes.steps import EPISODE, VERBS
 from nemesis.fault_arguments import check_word
 from nemesis.old_options import with_old_options
 from nemesis.package import Package
@@ -87,10 +89,7 @@ def system_faults(run: ResolvedRun, *ending: Nemesis) -> SystemFaults:
     pace = INTERVALS_S if scenario.nemesis else _UNNAMED_S
     packages = at_services(random_packages(names, options, pace), run, options)
     if "scope" in options and scenario.kind == EVERYDAY:
-        entries, is_repeat = planned_entries(run), scenario.drawn.is_repeat
-        tried = scenario.drawn.messages_tried
-        episodes = everyday_episodes(entries, scenario.rate, is_repeat=is_repeat, tried=tried)
-        packages = [msgspec.structs.replace(packages[0], generator=episodes)]
+        packages = [msgspec.structs.replace(packages[0], generator=_episodes_of_entries(run))]
     package = with_ending(packages, ending, first=strikes)
     if "scope" in options:
         closing = _closing(run, options["scope"])
@@ -98,12 +97,32 @@ def system_faults(run: ResolvedRun, *ending: Nemesis) -> SystemFaults:
     return SystemFaults(names, package, strikes)
 
 
+def _episodes_of_entries(run: ResolvedRun) -> Generatorish:
+    rate_hz, drawn = run.scenario.rate, run.scenario.drawn
+    return everyday_episodes(
+        planned_entries(run), rate_hz, is_repeat=drawn.is_repeat, tried=drawn.messages_tried
+    )
+
+
 def _closing(run: ResolvedRun, scope: Scope) -> Generatorish:
     """Return the episodes that end a run."""
     if run.scenario.kind == EVERYDAY:  # the other services have entries for their crashes
         return last_episode(scope)
     crashes: Generatorish = last_episodes(run.system, scope)
-    return [before_closing(scope, all_lead=run.scenario.drawn.all_lead), crashes]
+    closing = [before_closing(scope, all_lead=run.scenario.drawn.all_lead), crashes]
+    # The short seed that begins a search has no time for faults but these.
+    return [_episodes_of_entries(run), *closing] if run.scenario.drawn.entries else closing
+
+
+def untrusted_nodes(run: ResolvedRun) -> frozenset[str]:
+    """Return the nodes from which a fault of `run` is to take the files of their first start."""
+    scenario = run.scenario
+    entries = () if scenario.faults else filter(is_after_first_start, scenario.drawn.entries)
+    services = {target_and_fault(entry)[0] for entry in entries}
+    for fault in scenario.faults:
+        if fault.f == EPISODE:
+            services |= services_hit(fault.value, run.nodes)
+    return frozenset(node for node in run.nodes if service_of(node) in services)
 
 
 def everyday_list(run: ResolvedRun, seen: Seen) -> list[Entry]:

@@ -21,7 +21,9 @@ from cluster.worlds.tape import Tape
 from cluster.worlds.time_spent import TimeSpent
 from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_cut
 from commands.campaign.run.world_errors import world_errors
+from commands.campaign.systems.everyday_list import is_of_dependency
 from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
+from commands.campaign.systems.faults import untrusted_nodes
 from commands.campaign.systems.plan import SystemPlan, plan_system
 from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import naming_the_port
@@ -29,7 +31,7 @@ from commands.campaign.systems.stack_notes import RESTART_PORTS, UNCHECKED
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.cut_off import Wait
 from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
-from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
+from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH, TRUSTED_FILES
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.history.operation import NEMESIS, Operation
@@ -115,6 +117,7 @@ def observe(
         journal = Journal(file, time.monotonic_ns)
         try:
             world = make_world()
+            world.untrusted = untrusted_nodes(run)
             world.run(main())
         except OutOfTime:
             is_cut_off = True
@@ -241,6 +244,9 @@ def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
     state: dict[str, Any] = {name: {"0": {FILES: _has_files(disks[name])}} for name in disks}
     for name, files in world.out_of_reach.items():
         state[name]["0"][OUT_OF_REACH] = files
+    for name, files in world.first_files.items():
+        if files and name not in world.untrusted and not is_of_dependency(world.system, name):
+            state[name]["0"][TRUSTED_FILES] = files
     for name, effects in world.effects.complete.items():
         state[name]["0"][EFFECTS] = effects
     for name in world.late_jobs:

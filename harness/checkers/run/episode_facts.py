@@ -39,7 +39,9 @@ PLACES = "places_seen"
 INSTALLS = "installs"
 """The field that lists the snapshots which nodes have got from their peers, each with its size."""
 INSTALLED, FILES_AWAITED = "snapshots installed", "files awaited"
-"""Two of the counts."""
+FIRST_FILES_LOST = "nodes that lost files of their first start"
+"""Three of the counts."""
+AFTER_FIRST_START = "power loss after the first start"
 TRANSFER, LARGE_TRANSFER = "snapshot transfer", "large state"
 LARGE_BYTES = 1 << 20
 """A state of this size is larger than the chunks of most libraries."""
@@ -49,7 +51,7 @@ _EFFECTS = {
     **dict.fromkeys(("crashes at messages", "lost replies"), "kill"),
     **dict.fromkeys(("clean stop", "restart"), "clean-stop"),
     "kill of one process": "kill-process",
-    "power loss": "power",
+    **dict.fromkeys(("power loss", AFTER_FIRST_START), "power"),
     "long pause": "pause",
     **dict.fromkeys(("partition", "missed writes", TRANSFER, LARGE_TRANSFER), "cut"),
     **dict.fromkeys(("wrong clock", "restart after a clock was ahead"), "clock-set"),
@@ -114,7 +116,9 @@ def _outcomes(value: Mapping[str, Any], struck: Collection[str]) -> list[str]:
         has_struck = has_struck and bool(value.get("struck"))
     if fault == "maintenance":
         has_struck = all(map(value["counts"].get, _failed_maintenance(value["counts"])))
-    has_struck = has_struck and _has_its_install(fault, place, value)
+    # Of a program that syncs all, this power loss takes no more than any other.
+    has_no_files = fault == AFTER_FIRST_START and FIRST_FILES_LOST not in value["counts"]
+    has_struck = has_struck and not has_no_files and _has_its_install(fault, place, value)
     facts = [ENTRIES_BEGUN, *[ENTRIES_STRUCK] * has_struck]
     if value.get("is_cut_short") or value.get("messages_left"):
         return facts
@@ -124,7 +128,7 @@ def _outcomes(value: Mapping[str, Any], struck: Collection[str]) -> list[str]:
         return [*facts, ENTRIES_MISSED, ENTRIES_DONE, ENTRIES_VOID]
     # A place was seen, so it is there. Only a child may live for no longer than its job.
     may_be_void = not place or (isinstance(place, ChildPlace) and place.moment == IDLE)
-    is_void = may_be_void and not value["nodes"]
+    is_void = may_be_void and (has_no_files or not value["nodes"])
     return [*facts, ENTRIES_DONE, ENTRIES_VOID] if is_void else [*facts, ENTRIES_MISSED]
 
 

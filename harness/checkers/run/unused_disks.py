@@ -4,8 +4,9 @@ A program that keeps its files elsewhere loses nothing when its disk does, so a 
 nothing.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 
+from cluster.node_names import service_of
 from cluster.trace import Fault, Stopped, WorkLost
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import untested
@@ -22,6 +23,10 @@ FILES = "files"
 """In the final state of a node: whether its disk has a file that is not empty."""
 OUT_OF_REACH = "out_of_reach"
 """There too, if it has any: the files that it had changed beside its disk at a power loss."""
+TRUSTED_FILES = "trusted_first_files"
+"""There too: the files of its first start that a power loss has kept, although they were never
+synced. The fact of this name has them by service.
+"""
 _FILES_SHOWN = 3
 
 
@@ -43,7 +48,8 @@ class UnusedDisks:
             path for event in run.trace if isinstance(event, WorkLost) for path, _, _ in event.files
         )
         lost_power = any(isinstance(one, Stopped) and one.cause == "power" for one in run.trace)
-        facts = {NOT_FSYNCED: dict(losses)} if losses else {}
+        tables = {NOT_FSYNCED: dict(losses), TRUSTED_FILES: _trusted_files(run)}
+        facts = {name: table for name, table in tables.items() if table}
         if what := _out_of_reach(run) or _data_outside(run):
             return untested(self.name, facts, what)
         if lost_power and self._has_state and (what := _only_diagnostics(run)):
@@ -53,13 +59,21 @@ class UnusedDisks:
         if not lost_power or any(
             state[FILES] for groups in run.final_state.values() for state in groups.values()
         ):
-            return Verdict(valid=True)
+            return Verdict(valid=True, facts=facts)
         what = (
             "nodes lost their power, but have no files on their disks: "
             "the program must keep them in "
             "the node's data folder; if it keeps everything in memory, choose --nemesis kill"
         )
         return untested(self.name, {}, what)
+
+
+def _trusted_files(run: Run) -> dict[str, dict[str, int]]:
+    files: defaultdict[str, dict[str, int]] = defaultdict(dict)
+    for node, groups in run.final_state.items():
+        for path in groups["0"].get(TRUSTED_FILES, ()):
+            files[service_of(node)][path] = 1
+    return dict(files)
 
 
 def _out_of_reach(run: Run) -> str:
@@ -92,7 +106,7 @@ def _data_outside(run: Run) -> str:
         if files := one.written.databases if is_any_used else one.written.outside:
             return (
                 f"{node} keeps data outside its disk, where no power loss or disk fault reaches "
-                f"it: {_listed(files)}; let the program keep it in {{data}} (node.data)"
+                f"it: {some_files(files)}; let the program keep it in {{data}} (node.data)"
             )
     return ""
 
@@ -108,11 +122,12 @@ def _only_diagnostics(run: Run) -> str:
         return ""
     return (
         "nodes lost their power, but their disks have only diagnostic messages: "
-        f"{_listed(sorted(files))}; let the program keep its data in {{data}} (node.data); "
+        f"{some_files(sorted(files))}; let the program keep its data in {{data}} (node.data); "
         "if it keeps everything in memory, choose --nemesis kill"
     )
 
 
-def _listed(files: list[str]) -> str:
+def some_files(files: list[str]) -> str:
+    """Return the first of `files`, and how many more there are."""
     more = f" and {len(files) - _FILES_SHOWN:,} more" if files[_FILES_SHOWN:] else ""
     return ", ".join(files[:_FILES_SHOWN]) + more

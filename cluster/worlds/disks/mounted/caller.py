@@ -25,7 +25,7 @@ _ATTEMPTS = 200
 _EXITING = 4
 """PF_EXITING, among the flags of a thread."""
 _RETRY_S = 0.0002
-_MAPS_TIMEOUT_S = 0.5
+_MEMORY_TIMEOUT_S = 0.5
 
 
 def span_to_sync(thread: int, inode: int) -> Span | None:
@@ -43,7 +43,7 @@ def span_to_sync(thread: int, inode: int) -> Span | None:
         return 0, 0
     if number == _MSYNC:
         address, length = (int(word, 16) for word in arguments[:2])
-        return mapped_span(_maps(thread), inode, (address, address + length))
+        return mapped_span(read_of_memory(thread, "maps"), inode, (address, address + length))
     return None
 
 
@@ -56,8 +56,8 @@ def is_in_fsync(thread: int) -> bool:
     return words[0] in _FSYNCS and words[-1] != "0x0"
 
 
-def _maps(thread: int) -> str:
-    """Return the mappings of `thread`, or ``""`` after a timeout.
+def read_of_memory(thread: int, name: str) -> str:
+    """Return the file ``maps`` or ``environ`` of `thread`, or ``""`` after a timeout.
 
     Reading them needs a lock that another of its threads may hold while it waits for this disk.
     """
@@ -65,11 +65,11 @@ def _maps(thread: int) -> str:
 
     def read() -> None:
         with suppress(OSError):
-            found.append(Path(f"/proc/{thread}/maps").read_text(errors="replace"))
+            found.append(Path(f"/proc/{thread}/{name}").read_text(errors="replace"))
 
     reader = threading.Thread(target=read, daemon=True)
     reader.start()
-    reader.join(_MAPS_TIMEOUT_S)
+    reader.join(_MEMORY_TIMEOUT_S)
     return found[-1]
 
 

@@ -23,9 +23,14 @@ from typing import Any, cast
 import msgspec
 
 from cluster.decoding import prepared
+from cluster.worlds.disks.mounted import libfuse
+from cluster.worlds.disks.mounted.first_files import Observer
+from cluster.worlds.disks.mounted.hook_callers import is_hook
 from cluster.worlds.disks.mounted.messages import (
     END_S,
     Arm,
+    BeginFirstStart,
+    EndFirstStart,
     Fail,
     Heal,
     Ledger,
@@ -133,6 +138,10 @@ class Control:
                     return operations.gate.arm(crash)
                 case Settle():
                     volume.settle()
+                case BeginFirstStart():
+                    volume.begin_first_start(Observer(time.monotonic_ns, _is_called_by_hook))
+                case EndFirstStart(is_trusted):
+                    volume.end_first_start(is_trusted=is_trusted)
                 case Record(path):
                     cast("RecordedVolume", volume).record(Path(path).open("wb"))  # noqa: SIM115 - it closes it
                 case PowerOn():
@@ -154,7 +163,7 @@ class Control:
                         volume.losses,
                         volume.written_back,
                         volume.recorder.newest,
-                        lost_work(*volume.lost, volume.zeroed),
+                        lost_work(*volume.lost, volume.zeroed, volume.first_files),
                         volume.device.errors,
                         volume.file_syncs,
                     )
@@ -171,3 +180,7 @@ class Control:
             os.kill(os.getpid(), signal.SIGTERM)
             self._operations.ended.wait(_RETRY_S)
         threading.Event().wait()
+
+
+def _is_called_by_hook() -> bool:
+    return is_hook(libfuse.fuse_get_context()[2])

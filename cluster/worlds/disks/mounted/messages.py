@@ -70,6 +70,16 @@ class Settle(msgspec.Struct, frozen=True, tag="settle"):
     """Make everything durable that is on the disk now."""
 
 
+class BeginFirstStart(msgspec.Struct, frozen=True, tag="begin_first_start"):
+    """Note from now on who writes, and when; see `first_files`."""
+
+
+class EndFirstStart(msgspec.Struct, frozen=True, tag="end_first_start"):
+    """See `Volume.end_first_start`."""
+
+    is_trusted: bool
+
+
 class Record(msgspec.Struct, frozen=True, tag="record"):
     """Stream the files, and all later operations, into the file at `path`."""
 
@@ -81,7 +91,19 @@ class Status(msgspec.Struct, frozen=True, tag="status"):
 
 
 Request = (
-    Arm | Release | Settle | PowerLoss | PowerOn | Fail | Heal | Limit | Ledger | Record | Status
+    Arm
+    | Release
+    | Settle
+    | BeginFirstStart
+    | EndFirstStart
+    | PowerLoss
+    | PowerOn
+    | Fail
+    | Heal
+    | Limit
+    | Ledger
+    | Record
+    | Status
 )
 
 
@@ -97,16 +119,22 @@ class LostWork(msgspec.Struct, frozen=True):
     zeros: list[str] = []
     out_of_reach: list[str] = []
     """The files of a container that have changed beside its disk, and so have lost nothing."""
+    first_files: list[str] = []
+    """What the first start wrote and never synced, if this is the first power loss since."""
 
 
 def lost_work(
-    files: list[tuple[str, int, int]], names: list[tuple[str, str]], zeros: list[str]
+    files: list[tuple[str, int, int]],
+    names: list[tuple[str, str]],
+    zeros: list[str],
+    first_files: list[str],
 ) -> LostWork:
     """Return what `Volume.unsynced` has listed, with names that JSON can encode."""
     return LostWork(
         [(legible(path), first, end) for path, first, end in files],
         [legible(f"{folder}/{name}".lstrip("/")) for folder, name in names],
         [legible(path) for path in zeros],
+        first_files=[legible(path) for path in first_files],
     )
 
 

@@ -42,6 +42,8 @@ from cluster.worlds.disks.mounted.device import DeviceFault
 from cluster.worlds.disks.mounted.messages import (
     END_S,
     Arm,
+    BeginFirstStart,
+    EndFirstStart,
     Fail,
     Heal,
     Ledger,
@@ -241,6 +243,14 @@ class PowerDisk:
     def settle(self) -> None:
         """Make everything durable that is on the disk now, as if all of it were fsynced."""
         self._request(Settle())
+
+    def begin_first_start(self) -> None:
+        """Note from now on who writes, and when; see `first_files`."""
+        self._request(BeginFirstStart())
+
+    def end_first_start(self, *, is_trusted: bool) -> None:
+        """Make durable what hooks have written and what is old; if it `is_trusted`, everything."""
+        self._request(EndFirstStart(is_trusted))
 
     def record(self, file: IO[bytes]) -> None:
         """Stream the disk into `file` until `close`, see `stream`. The file needs no name."""

@@ -20,7 +20,7 @@ from cluster.worlds.disks.mounted.spans import Span
 from cluster.worlds.disks.mounted.stream import StreamWriter
 from cluster.worlds.disks.mounted.syncs import Sync
 from cluster.worlds.disks.mounted.unsynced_names import Link
-from cluster.worlds.disks.mounted.volume import Owner, Volume
+from cluster.worlds.disks.mounted.volume import Owner, Volume, is_mapped
 from cluster.worlds.disks.recorded_operations import ROOT, Kind, Operation, Place
 from cluster.worlds.file_tree import entries_below
 from cluster.worlds.linux.sparse_files import data_blocks
@@ -69,9 +69,7 @@ class RecordedVolume(Volume):
     ) -> int:
         first = len(self._newest)
         written = super().write(path, handle, data, offset, flags)
-        # The kernel writes mapped pages back without the flags of any open file.
-        is_mapped = flags is not None and not flags & os.O_ACCMODE
-        self._complete(first, self._handle(handle), mapped=is_mapped)
+        self._complete(first, self._handle(handle), mapped=is_mapped(flags))
         return written
 
     def allocate(self, path: str, handle: int, mode: int, offset: int, length: int) -> None:

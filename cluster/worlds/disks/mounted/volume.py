@@ -23,6 +23,7 @@ from functools import partial
 from cluster.power_loss import PAGE_BYTES, Below
 from cluster.worlds.disks.mounted.backing import Backing
 from cluster.worlds.disks.mounted.device import Device
+from cluster.worlds.disks.mounted.first_files import FirstFiles, Observer
 from cluster.worlds.disks.mounted.handle import Handle
 from cluster.worlds.disks.mounted.recorder import Recorder
 from cluster.worlds.disks.mounted.spans import Span, cutting_short
@@ -66,6 +67,8 @@ class Volume:
         """What was not synced at the last power loss, see `unsynced`."""
         self.zeroed: list[str] = []
         """The files in which it has left zeros, or the one before if nothing came between."""
+        self.first_files: list[str] = []
+        """At the last power loss: the files of the first start that were never synced."""
         self._last_loss = 0
         """The number of its record."""
         self._backing = backing
@@ -83,6 +86,7 @@ class Volume:
         """Links of open files whose removal is durable: the file is deleted with its last name."""
         self._syncs = Syncs(self._bytes, self._names, ext4=any_sync_stores_names, zeros=zeros)
         self._journal = self._syncs.journal
+        self._first = FirstFiles(self._bytes, self._names, self._syncs, ext4=any_sync_stores_names)
         self._hidden: tuple[str, int] | None = None
         """Name and change number of the file that the previous operation has hidden."""
 
@@ -138,6 +142,7 @@ class Volume:
                 data = data[: max(0, len(data) - growth + allowed)]
                 if not data:
                     raise OSError(errno.ENOSPC, "no space left on the disk", path)
+        self._first.changing(file.inode, is_mapped=is_mapped(flags))
         self._change(path, file, (offset, offset + len(data)), "write", data)
         written = os.pwrite(file.descriptor, data, offset)
         flags = file.flags if flags is None else flags
@@ -168,6 +173,7 @@ class Volume:
         end = offset + length
         if mode in (PUNCH_HOLE | KEEP_SIZE, _ZERO_RANGE, _ZERO_RANGE | KEEP_SIZE):
             if offset < min(end, size):
+                self._first.changing(file.inode)
                 self._change(path, file, (offset, min(end, size)), "write")
                 punch(file.descriptor, (offset, min(end, size)))
         elif mode not in (0, KEEP_SIZE):
@@ -201,6 +207,7 @@ class Volume:
             self.recorder.record(f"{kind}_failed", self._visible_name(path), inode=inode)
             raise OSError(errno.EIO, "fsync failed", path)
         self._store(sync)
+        self._first.synced(sync)
         self.file_syncs += not sync.is_directory
         self.recorder.record(kind, self._visible_name(path), inode=inode)
 
@@ -243,6 +250,7 @@ class Volume:
         os.link(self._real_path(source), self._backing.at(path), follow_symlinks=False)
         inode = os.lstat(self._backing.at(path)).st_ino
         self._names.created(*self._directory_and_name(path), inode)
+        self._first.name_changed()
         self._journal.touched(inode)
         self.recorder.record("link", path, inode=inode, source=self._visible_name(source))
 
@@ -294,6 +302,7 @@ class Volume:
         self._names.moved(
             self._directory_and_name(source), self._directory_and_name(path), inode, replaced
         )
+        self._first.name_changed()
         self._journal.touched(inode)
         if replaced is not None:
             self._syncs.renamed_over_another(inode)
@@ -360,6 +369,8 @@ class Volume:
 
         Files tear `in_order` (see `spans`) if asked to, and always under the rules of ext4.
         """
+        if self._first.are_at_stake:  # they get only this one test, so chance must not keep them
+            below = None
         if self.must_tear:
             below, self.must_tear = cutting_short, False
         if not self.off:
@@ -402,12 +413,26 @@ class Volume:
 
     def settle(self) -> None:
         """Make everything durable, except what a failed fsync has lost."""
+        self._store_everything()
+        self._first.forget()
+
+    def begin_first_start(self, observer: Observer) -> None:
+        """See `first_files`."""
+        self._first.begin(observer)
+
+    def end_first_start(self, *, is_trusted: bool) -> None:
+        """Make durable what hooks have written and what is old; if it `is_trusted`, everything."""
+        self._first.end(self._store, is_trusted=is_trusted)
+        if is_trusted:
+            self._store_everything()
+
+    # -- private -----------------------------------------------------------------------------------
+
+    def _store_everything(self) -> None:
         for inode in [*self._bytes.files()]:
             self._syncs.timeline.now(inode, partial(self._bytes.synced, inode))
         self._store(self._syncs.begin_commit())
         self.recorder.record("settled", "")
-
-    # -- private -----------------------------------------------------------------------------------
 
     def _store(self, sync: Sync) -> None:
         for link in self._syncs.end(sync):
@@ -445,6 +470,7 @@ class Volume:
             group = -1 if directory.st_mode & stat.S_ISGID else group
             os.chown(self._backing.at(path), user, group, follow_symlinks=False)
         self._names.created(directory.st_ino, name, inode)
+        self._first.created(inode)
         self._journal.reshaped(inode)
         self.recorder.fresh(inode)
         self.recorder.record(operation, path, inode=inode if operation == "create" else 0)
@@ -455,6 +481,7 @@ class Volume:
         self._syncs.truncated(file.inode, size)
         if size != length:
             self._journal.reshaped(file.inode)
+            self._first.changing(file.inode)
             self._change(path, file, (min(size, length), max(size, length)), "truncate")
             os.ftruncate(file.descriptor, size)
 
@@ -489,6 +516,7 @@ class Volume:
         self._keep(link, real)
         self._journal.touched(inode)
         number = self._names.removed(directory, name, inode)
+        self._first.name_changed()
         self.recorder.record(operation, path)
         return number, link
 
@@ -556,6 +584,8 @@ class Volume:
     def _lose_power(self, below: Below | None, *, in_order: bool = False) -> None:
         self.losses += 1
         self.lost = self.unsynced()
+        self.first_files = self._first.never_synced(self._backing.paths)
+        self._first.forget()
         zeroed_before = self.zeroed if self.recorder.newest == self._last_loss + 1 else []
         self._last_loss = self.recorder.newest
         if below is None or not in_order:
@@ -588,6 +618,11 @@ class Volume:
         self.zeroed = self._backing.roll_back(
             self._bytes, self._names, names, dict.fromkeys(files, below), zeros=self._zeros
         )
+
+
+def is_mapped(flags: int | None) -> bool:
+    """Return whether a write is of mapped pages, which come without the flags of any open file."""
+    return flags is not None and not flags & os.O_ACCMODE
 
 
 def _require_empty(real: str, path: str) -> None:

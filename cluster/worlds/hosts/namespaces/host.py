@@ -114,6 +114,12 @@ class PlainHost(IsolatedHost):
     async def settle(self) -> None:
         """Do nothing: this disk loses nothing."""
 
+    async def begin_first_start(self) -> None:
+        """Do nothing, as in `settle`."""
+
+    async def end_first_start(self, *, is_trusted: bool) -> None:
+        """Do nothing, as in `settle`."""
+
     def arm(self, crash: DiskCrash | None) -> None:
         """Only disarm, as a repair does."""
         assert crash is None, "a crash needs a mounted disk"

@@ -38,6 +38,10 @@ class ImageHost(IsolatedHost):
         await super().settle()
         await asyncio.to_thread(self.files.settle)
 
+    async def end_first_start(self, *, is_trusted: bool) -> None:
+        await super().end_first_start(is_trusted=is_trusted)
+        await asyncio.to_thread(self.files.settle)
+
     async def lost_work(self) -> LostWork:
         files = await asyncio.to_thread(self.files.out_of_reach)
         return replace(await super().lost_work(), out_of_reach=files)

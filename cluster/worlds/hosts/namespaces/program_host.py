@@ -30,6 +30,7 @@ from cluster.long_waits import named_wait
 from cluster.mount_protocol import FORGETTING_S
 from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
 from cluster.worlds.disks.mounted.device import DeviceFault
+from cluster.worlds.disks.mounted.hook_callers import HOOK_VARIABLE
 from cluster.worlds.disks.mounted.messages import LostWork, Strike
 from cluster.worlds.disks.mounted.power_disk import NameRule, PowerDisk
 from cluster.worlds.disks.written_files import WrittenFiles
@@ -57,6 +58,7 @@ from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
 __all__ = ["DiskCrash", "Ended", "ProgramHost", "Struck"]
 
 _KILLED_S = 5.0
+_OF_HOOKS = {HOOK_VARIABLE: "1"}
 
 Ended = Callable[[int, int], None]
 """Called in the event loop when all processes of a program have ended.
@@ -186,7 +188,7 @@ class ProgramHost(ABC):
         begin = self.log.stat().st_size if self.log.exists() else 0
         with self._starting:
             self._switch_on()
-            program = self._launch(command, user, environment, is_hook=True)
+            program = self._launch(command, user, {**environment, **_OF_HOOKS}, is_hook=True)
             self._steps.append(program)
         try:
             with named_wait(f"a command of {self.name} to end"):
@@ -212,7 +214,7 @@ class ProgramHost(ABC):
         if self._program is None:
             return -signal.SIGKILL
         loop, ended = asyncio.get_running_loop(), asyncio.Event()
-        program = self._launch_inside(command, environment, output)
+        program = self._launch_inside(command, {**environment, **_OF_HOOKS}, output)
         descriptor = program.end()
         codes: list[int] = []
 
@@ -380,10 +382,19 @@ class ProgramHost(ABC):
     async def settle(self) -> None:
         """Make everything durable that is on the disk now.
 
-        Call it after the preparation and after the first start: files that the harness or an
-        installation wrote were never fsynced, and their loss would say nothing about the program.
+        Call it after the preparation: files that the harness or an installation wrote were never
+        fsynced, and their loss would say nothing about the program.
         """
         await asyncio.to_thread(self._settle)
+
+    async def begin_first_start(self) -> None:
+        """See `SystemHost`."""
+        await asyncio.to_thread(self.disk.begin_first_start)
+
+    async def end_first_start(self, *, is_trusted: bool) -> None:
+        """See `SystemHost`."""
+        await asyncio.to_thread(self._pass_on_mapped_pages)
+        await asyncio.to_thread(self.disk.end_first_start, is_trusted=is_trusted)
 
     def arm(self, crash: DiskCrash | None) -> None:
         """Kill the program at an operation on its disk, once; None: disarm.
@@ -549,12 +560,16 @@ class ProgramHost(ABC):
         time.sleep(FORGETTING_S)
 
     def _settle(self) -> None:
+        self._pass_on_mapped_pages()
+        self.disk.settle()
+
+    def _pass_on_mapped_pages(self) -> None:
+        """Let the disk know of the pages that programs have changed through mmap."""
         folder = os.open(self.data, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            ctypes.CDLL(None).syncfs(folder)  # pages that programs changed through mmap
+            ctypes.CDLL(None).syncfs(folder)
         finally:
             os.close(folder)
-        self.disk.settle()
 
     def _apply_limits(self) -> None:
         limits, program = self._limits, self._program

@@ -126,6 +126,7 @@ class _Volume(Volume):
         """Record that `span` was changed in the real file, where it had the content `old`."""
         file, (first, end) = self._handle(handle), span
         self._journal.touched(file.inode)
+        self._first.changing(file.inode, is_mapped=True)
         undo = (first, end, os.fstat(file.descriptor).st_size, old)
         self._syncs.timeline.now(file.inode, partial(self._bytes.changing, file.inode, undo))
         self.recorder.record("write", path, inode=file.inode, offset=first, length=end - first)
@@ -323,6 +324,12 @@ class Disk:
             self.catch_up(inode)
         self.volume.settle()
 
+    def end_first_start(self, *, is_trusted: bool) -> None:
+        """See `Volume`."""
+        for inode in self.mapped:
+            self.catch_up(inode)
+        self.volume.end_first_start(is_trusted=is_trusted)
+
     def power_loss(self, seed: int | None, *, in_order: bool = True) -> None:
         """Drop what was not synced, but for a part drawn from `seed`; the node must be down."""
         self.forget_mappings()
@@ -359,7 +366,8 @@ class Disk:
 
     def status(self) -> StatusReply:
         """Return the state of the disk."""
-        volume, lost = self.volume, lost_work(*self.volume.lost, self.volume.zeroed)
+        volume = self.volume
+        lost = lost_work(*volume.lost, volume.zeroed, volume.first_files)
         newest, errors = volume.recorder.newest, volume.device.errors
         return StatusReply(
             False, volume.losses, volume.written_back, newest, lost, errors, volume.file_syncs

@@ -130,8 +130,8 @@ class Program:
     ended.
     """
 
-    def __init__(self, node: Node, ended: Callable[[int], None]) -> None:
-        self.node, self.ended = node, ended
+    def __init__(self, node: Node, ended: Callable[[int], None], *, is_hook: bool = False) -> None:
+        self.node, self.ended, self.is_hook = node, ended, is_hook
         self.pid = 0
         self.left_processes = False
         """Whether others still ran when the first ended."""

@@ -149,6 +149,12 @@ class SimulatedHost(ProgramHost):
     async def settle(self) -> None:
         self.disk.settle()
 
+    async def begin_first_start(self) -> None:
+        SUPERVISOR.begin_first_start(self.name)
+
+    async def end_first_start(self, *, is_trusted: bool) -> None:
+        self.disk.end_first_start(is_trusted=is_trusted)
+
     async def watch_files(self) -> None:
         self.disk.watch_files()
 
@@ -193,6 +199,10 @@ class _ImageHost(SimulatedHost):
 
     async def settle(self) -> None:
         await super().settle()
+        self._files.settle()
+
+    async def end_first_start(self, *, is_trusted: bool) -> None:
+        await super().end_first_start(is_trusted=is_trusted)
         self._files.settle()
 
     async def lost_work(self) -> LostWork:

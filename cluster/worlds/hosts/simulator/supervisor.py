@@ -20,6 +20,7 @@ import msgspec
 from cluster.systems.compose.deployment import Container, gateway_of
 from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.worlds.disks.mounted.backing import Losable
+from cluster.worlds.disks.mounted.first_files import Observer
 from cluster.worlds.hosts.namespaces.namespaces import addresses, bridge_for
 from cluster.worlds.hosts.namespaces.program_host import Struck
 from cluster.worlds.hosts.simulator import programs
@@ -411,6 +412,15 @@ class Supervisor:
             raise Stopped(None)
         self.prepared.kept = {}
 
+    def begin_first_start(self, name: str) -> None:
+        """Let a node's disk note from now on who writes, and when."""
+
+        def is_hook() -> bool:
+            assert self._running is not None
+            return self._running.node is self._clients or self._running.process.program.is_hook
+
+        self.disks[name].volume.begin_first_start(Observer(lambda: self.clock[NOW], is_hook))
+
     def begin(self, began_ns: int) -> None:
         """Note when the load began."""
         self.began_ns = began_ns
@@ -468,7 +478,7 @@ class Supervisor:
             command = self._moved.command_as_then(command)
             self._world.show_named(" ".join([*command.words, *command.environment.values()]))
             self.tracer.executed |= dict.fromkeys(command.words)
-        program = Program(node, ended)
+        program = Program(node, ended, is_hook=command.is_hook)
         pid = programs.start(node, command, everything=self._log is not None)
         return self.tracer.adopt(pid, program).tid
 

@@ -141,6 +141,7 @@ class SystemCommands(NodeCommands):
     async def do(self, what: str, arguments: list[Any]) -> Any:
         """Call a method of the host that needs no more than numbers: kill, pause, settle ..."""
         if what not in (
+            "begin_first_start",
             "disk_heal",
             "kill",
             "limit_disk",
@@ -154,6 +155,9 @@ class SystemCommands(NodeCommands):
         ):
             raise WorldFailed(f"the host has no command {what}")
         return await getattr(opened(self._host), what)(*arguments)
+
+    async def end_first_start(self, *, is_trusted: bool) -> None:
+        await opened(self._host).end_first_start(is_trusted=is_trusted)
 
     async def arm(self, crash: dict[str, Any] | None) -> None:
         wanted = None if crash is None else msgspec.convert(crash, prepared(DiskCrash))

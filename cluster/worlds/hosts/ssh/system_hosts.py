@@ -256,6 +256,12 @@ class RemoteHost:
     async def settle(self) -> None:
         await self._do("settle")
 
+    async def begin_first_start(self) -> None:
+        await self._do("begin_first_start")
+
+    async def end_first_start(self, *, is_trusted: bool) -> None:
+        await self.agent.ask("system_end_first_start", is_trusted=is_trusted)
+
     def arm(self, crash: DiskCrash | None) -> None:
         """See `SystemHost`. Blocks."""
         self._armed = crash or self._armed  # it may strike while it is disarmed

@@ -1,0 +1,50 @@
+"""The power loss that takes what a program has written in its first start and never synced.
+
+Only a run with this step leaves such files un-synced, so its world must know of the step before the
+nodes start. See `cluster.worlds.disks.mounted.first_files`.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Any, cast
+
+from cluster.node_names import service_of
+from harness.checkers.run.episode_facts import FIRST_FILES_LOST
+from nemesis.episodes.course import Course
+from nemesis.episodes.faults import Faults
+from nemesis.episodes.steps import FIRST_POWER, ROLES
+from nemesis.targets import service_word
+
+
+def services_hit(episode: Mapping[str, Any], nodes: Sequence[str]) -> set[str]:
+    """Return the services at which the steps of `episode`, which were checked, have this fault."""
+
+    def service_in(role: str) -> str:
+        if role in ROLES:
+            return service_of(episode.get("order", nodes)[0])
+        return service_of(role) if role in nodes else service_word(role)[0] or role
+
+    steps = map(shlex.split, episode["steps"])
+    return {service_in(words[0]) for verb, *words in steps if verb == FIRST_POWER}
+
+
+class FirstPower:
+    """Has the verb ``first-power``."""
+
+    def __init__(
+        self, faults: Faults, course: Course, await_writes: Callable[[str], Awaitable[bool]]
+    ) -> None:
+        self._faults, self._course, self._await_writes = faults, course, await_writes
+        self._world = cast("Any", faults.world)
+
+    async def first_power(self, nodes: Sequence[str]) -> None:
+        """Cut the power after an acknowledged write: before it, a program has promised nothing."""
+        await self._await_writes("1")
+        at_stake = self._world.untrusted.difference(self._world.first_files)
+        await self._faults.power(nodes)
+        for node in nodes:
+            if node in at_stake and (files := self._world.first_files.get(node)):
+                words = f"{node} loses files of its first start: {len(files):,}, such as {files[0]}"
+                self._course.saw(words, FIRST_FILES_LOST)
