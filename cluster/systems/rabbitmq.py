@@ -16,6 +16,7 @@ from urllib.parse import quote
 from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
+from cluster.systems.weaknesses import RABBITMQ_FEATURE_FLAGS
 
 _QUEUE = "reprise"
 _GUEST = "guest"
@@ -66,6 +67,7 @@ class RabbitMQ(Shipped):
     source = "https://www.rabbitmq.com/docs/quorum-queues"
     install = "apt-get install rabbitmq-server"
     version = ("sh", "-c", _VERSION)
+    known_weaknesses = (RABBITMQ_FEATURE_FLAGS,)
     ready_timeout_s = 120
 
     def prepare(self, node: Node) -> None:

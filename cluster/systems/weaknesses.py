@@ -29,6 +29,16 @@ POSTGRESQL_LOCK_FILE: Final = Weakness(
     "PostgreSQL does not start if a crash has left its lock file blank; no data is lost, and the "
     "file can be removed",
 )
+RABBITMQ_FEATURE_FLAGS: Final = Weakness(
+    r"application_start_failure,rabbit,\{\{case_clause,\{ok,\[\]\}\}",
+    "RabbitMQ never syncs its file of feature flags, and does not start if a power loss soon after "
+    "the first start has left that empty",
+)
+ZOOKEEPER_FIRST_SNAPSHOT: Final = Weakness(
+    r"No snapshot found, but there are log entries",
+    "ZooKeeper never syncs the snapshot of its first start, and does not start if a power loss "
+    "soon afterwards has taken it; any other loss of all snapshots has the same signature",
+)
 OF_ETCD: Final = (
     Weakness(
         r"failed to find local ID",

@@ -15,6 +15,7 @@ from typing import Any
 from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
+from cluster.systems.weaknesses import ZOOKEEPER_FIRST_SNAPSHOT
 
 _SETTINGS = """
 tickTime=500
@@ -54,6 +55,7 @@ class ZooKeeper(Shipped):
     snapshot_received = "Getting a snapshot from leader"
     unsafe = {"reads": ("local",), "forceSync": ("no",)}
     source = "https://zookeeper.apache.org/doc/r3.8.0/zookeeperInternals.html"
+    known_weaknesses = (ZOOKEEPER_FIRST_SNAPSHOT,)
     install = "apt-get install zookeeper"
     version = ("java", "-cp", _CLASSES, "org.apache.zookeeper.version.VersionInfoMain")
 

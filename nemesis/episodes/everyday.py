@@ -117,6 +117,7 @@ OF_FOLLOWERS: Final = (MISSED_WRITES, OLD_DISK, SNAPSHOT_TRANSFER)
 _FIRST: Final = (
     OLD_DISK,
     SNAPSHOT_TRANSFER,
+    FIRST_POWER_LOSS,
     CLOCK_WAS_AHEAD,
     REPLAY,
     MINORITY_IS_DOWN,
@@ -301,6 +302,8 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
 
     def weight(entry: Entry) -> float:
         target, fault = entry.target, entry.fault
+        if fault == FIRST_POWER_LOSS and target.scope.among_services:  # most keep no files
+            return POWER_LOSS.cost_s * LATER
         if fault in _FIRST and target.role != "leader":
             return _FIRST.index(fault) / len(_FIRST)
         if entry.place:
@@ -312,8 +315,6 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
             # A cluster has time for few entries, so the first ones should not be near twins.
             is_twin = target.role == "leader" or (bool(target.role) and fault.verb == "kill")
             return entry.cost_s * (2 * turn - 1) * (2 if is_twin else 1)
-        if fault == FIRST_POWER_LOSS and not target.scope.among_services:
-            return 0
         if fault in (BURST, MAINTENANCE, MISSED_WRITES):  # they show the places
             return 1
         if fault == KILL and target.role == "follower":

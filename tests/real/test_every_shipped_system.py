@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -22,6 +23,9 @@ how.
 """
 OPTIONS = {name: {"innodb_flush_method": "fsync"} for name in SYSTEMS if name.startswith("mysql")}
 """By default MySQL does not sync its doublewrite file, so a torn page may keep it from starting."""
+FIRST_START = Path(__file__).parents[2] / "examples/systems/first-start.toml"
+FIRST_FILES = {"rabbitmq": "rabbit@n1-feature_flags", "zookeeper": "version-2/snapshot.0"}
+"""These systems never sync that file, and do not start without it."""
 
 
 @pytest.mark.long("systems", gate=["etcd-local", "redis-local", "pysyncobj-sim"])
@@ -70,6 +74,34 @@ def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known
     assert result.data["facts"]["operations"][write]["ok"] > 0
     crashes = result.data["facts"]["kills"], result.data["facts"]["power_losses"]
     assert crashes == ((1, 2) if power else (3, 0))
+
+
+@pytest.mark.long("systems")
+@pytest.mark.parametrize("system", [one for one in SYSTEMS if "power" in load_system(one).faults])
+def test_a_system_survives_the_loss_of_its_first_files_unless_that_is_a_known_weakness(
+    tmp_path, system, require
+):
+    """All nodes lose their power after the first acknowledged write."""
+    require("namespaces", "makes the network of the nodes")
+    require("fuse", "mounts their disks")
+    require(system.partition("-")[0], "is tested")
+    # One node starts so quickly that its files are young on a busy machine too.
+    failing = {"nodes": 1, "options": {"recovery_timeout_s": 25}} if system in FIRST_FILES else {}
+
+    result = reprise.run(
+        "queue" if system == "rabbitmq" else "set",
+        scenario=FIRST_START.read_text(),
+        system=system,
+        store=tmp_path,
+        **failing,
+    )
+
+    assert result.valid is (system not in FIRST_FILES), result.findings
+    assert result.data["facts"]["power_losses"] >= 1
+    if failing:
+        found, weakness = result.findings[0], load_system(system).known_weaknesses[0]
+        assert re.search(weakness.pattern, found["message"])
+        assert FIRST_FILES[system] in found["unsynced"]
 
 
 @pytest.mark.long("systems")

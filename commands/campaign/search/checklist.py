@@ -24,7 +24,7 @@ from harness.checkers.run.episode_facts import (
     TRANSFER,
 )
 from harness.list_entries import fault_and_place, target_and_fault
-from nemesis.episodes.everyday import Seen, is_at_messages
+from nemesis.episodes.everyday import Seen, is_after_first_start, is_at_messages
 
 TRIES_MAX: Final = 5
 """An entry that is never completed must not keep the search from all other faults."""
@@ -114,7 +114,10 @@ class Checklist:
                 return None
         found = self._open()
         self.is_repeating = not found
-        return found or _shuffled(self._entries(self._progress), draw)
+        if found:
+            return found
+        costs = self._entries(self._progress)
+        return _shuffled({one: costs[one] for one in costs if not is_after_first_start(one)}, draw)
 
     def hand_out(self, number: int, entries: Sequence[str]) -> dict[str, tuple[str, ...]]:
         """Give `entries` to a seed. Return the kinds of message that were tried, for each entry
@@ -178,7 +181,9 @@ class Checklist:
         left = [one for one in costs if one not in taken and _may_come(one, self._progress)]
         # Many entries are known only after a transfer, so its next try does not wait.
         left.sort(key=lambda entry: 0 if _is_transfer(entry) else tries[entry])
-        return {one: inf if self._fills_a_seed(one) else costs[one] for one in left}
+        # This entry begins its seed. If it fails for an accepted cause, no other gets its turn.
+        alone = {one for one in left if tries[one] and is_after_first_start(one)}
+        return {one: inf if one in alone or self._fills_a_seed(one) else costs[one] for one in left}
 
     def _fills_a_seed(self, entry: str) -> bool:
         is_begun = entry in self._progress.get(MESSAGES_TRIED, ())

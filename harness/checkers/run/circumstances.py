@@ -263,7 +263,9 @@ def _lost_by_majority(since_ns: int, until_ns: int, run: Run) -> list[str]:
 
 
 def _lost_by_node(found: Mapping[str, Any], trace: Sequence[Event]) -> list[str]:
-    """Return the files that lost changes at the last crash of the node of a finding."""
+    """Return the files that lost changes at the last crash of the node of a finding. Those that
+    its message names come first, since only the first few are shown.
+    """
     own = [one for one in trace if one.node == found.get("node")]
     crashes = [
         one.incarnation
@@ -272,9 +274,10 @@ def _lost_by_node(found: Mapping[str, Any], trace: Sequence[Event]) -> list[str]
         and one.cause in _CRASHES
         and one.at_ns < found.get("time_ns", NEVER)
     ]
-    return _files(
+    files = _files(
         [one for one in own if isinstance(one, WorkLost) and one.incarnation in crashes[-1:]]
     )
+    return sorted(files, key=lambda path: path.rpartition("/")[2] not in found.get("what", ""))
 
 
 def _files(lost: Sequence[WorkLost]) -> list[str]:

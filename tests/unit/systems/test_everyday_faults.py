@@ -21,7 +21,7 @@ from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.faults import everyday_list, planned_entries
 from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.checker import Run
-from harness.checkers.run.episode_facts import MESSAGES_TRIED, EpisodeFacts
+from harness.checkers.run.episode_facts import AFTER_FIRST_START, MESSAGES_TRIED, EpisodeFacts
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
 from harness.list_entries import fault_and_place, target_and_fault
@@ -95,6 +95,11 @@ def listed(seen=None, **fields):
     return [*search.searching.everyday_faults(search.scenario, seen or {})]
 
 
+def in_order_of_the_list(scenario):
+    """Return the entries of a seed, without the one that always comes first."""
+    return [one for one in scenario.drawn.entries if not one.endswith(AFTER_FIRST_START)]
+
+
 def faults_by_service(**fields):
     return {target: {*faults} for target, faults in planner(**fields).checklist.table().items()}
 
@@ -102,7 +107,7 @@ def faults_by_service(**fields):
 def test_the_list_follows_from_the_description():
     """Own services and dependencies have different faults."""
     assert faults_by_service() == {
-        "system": {*OF_OWN, *NEW, "burst", "power loss"},
+        "system": {*OF_OWN, *NEW, "burst", "power loss", AFTER_FIRST_START},
         "relay": {*OF_OWN, *NEW},
         "db": {"restart", "power loss", "partition", "lost replies"},
     }
@@ -128,6 +133,7 @@ def test_a_cluster_has_entries_for_each_role():
             "restart after a clock was ahead",
             "restart while a minority is down",
             "restart while a member is out",
+            AFTER_FIRST_START,
         },
         "system follower": {*of_roles, "missed writes", "replay", "snapshot transfer"},
         "system leader": {*of_roles, "replay"},
@@ -271,8 +277,8 @@ def test_seeds_that_run_at_once_share_the_list_and_random_kinds_follow():
 
     left = listed()
     for one in seeds[:4]:
-        assert one.drawn.entries[0] == left[0]
-        assert [entry for entry in left if entry in one.drawn.entries] == [*one.drawn.entries]
+        assert in_order_of_the_list(one)[0] == left[0]
+        assert sorted(in_order_of_the_list(one), key=left.index) == in_order_of_the_list(one)
         left = [entry for entry in left if entry not in one.drawn.entries]
     assert not left
     assert [one.kind for one in seeds] == [*[EVERYDAY] * 4, "episodes", "episodes"]
@@ -296,7 +302,7 @@ def test_what_a_seed_had_no_time_for_comes_next_also_after_an_interruption():
     record = finish(search, search.next_attempt(), 2)
 
     for one in (search, planner([record])):
-        assert one.next_attempt().scenario.drawn.entries[0] == listed()[2]
+        assert in_order_of_the_list(one.next_attempt().scenario)[0] == listed()[2]
 
 
 def test_simulated_seeds_do_not_depend_on_the_number_of_jobs():

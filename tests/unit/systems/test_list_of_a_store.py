@@ -97,7 +97,7 @@ def test_a_long_budget_begins_the_list_of_a_cluster_after_its_first_recording(li
     for _ in range(8):
         attempt = search.next_attempt()
         finish(search, attempt)
-        with_entries += [attempt.number] if attempt.scenario.drawn.entries else []
+        with_entries += [attempt.number] if attempt.scenario.kind == EVERYDAY else []
 
     assert with_entries == numbers
 
