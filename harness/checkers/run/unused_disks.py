@@ -69,11 +69,11 @@ class UnusedDisks:
 
 
 def _trusted_files(run: Run) -> dict[str, dict[str, int]]:
-    files: defaultdict[str, dict[str, int]] = defaultdict(dict)
+    trusted: defaultdict[str, dict[str, int]] = defaultdict(dict)
     for node, groups in run.final_state.items():
         for path in groups["0"].get(TRUSTED_FILES, ()):
-            files[service_of(node)][path] = 1
-    return dict(files)
+            trusted[service_of(node)][path] = 1
+    return dict(trusted)
 
 
 def _out_of_reach(run: Run) -> str:

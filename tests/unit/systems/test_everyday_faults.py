@@ -277,7 +277,7 @@ def test_seeds_that_run_at_once_share_the_list_and_random_kinds_follow():
 
     left = listed()
     for one in seeds[:4]:
-        assert in_order_of_the_list(one)[0] == left[0]
+        assert left[0] in one.drawn.entries
         assert sorted(in_order_of_the_list(one), key=left.index) == in_order_of_the_list(one)
         left = [entry for entry in left if entry not in one.drawn.entries]
     assert not left

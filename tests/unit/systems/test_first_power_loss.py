@@ -114,7 +114,7 @@ def test_a_search_names_the_trusted_files_until_it_has_tested_them(valid, state,
 
     assert limit_phrases(summary) == is_said * [
         (
-            "power losses kept files that the first start of web never synced (a, b, c and 2 more); "
-            'the step "first-power web" tests them: see docs/power-loss.md'
+            "power losses kept files that the first start of web never synced "
+            '(a, b, c and 2 more); the step "first-power web" tests them: see docs/power-loss.md'
         )
     ]

@@ -12,6 +12,7 @@ a daemon that was killed; its record of un-synced work is lost, so their removal
 
 from __future__ import annotations
 
+import errno
 import os
 import shutil
 import stat
@@ -63,6 +64,38 @@ class Backing:
         return sum(
             found.st_size for path in paths if stat.S_ISREG((found := os.lstat(path)).st_mode)
         )
+
+    def require_empty(self, path: str) -> None:
+        """Raise OSError if a directory has entries."""
+        with os.scandir(self.at(path)) as entries:
+            if any(True for _ in entries):
+                raise OSError(errno.ENOTEMPTY, "the directory is not empty", path)
+
+    def give_to(self, path: str, user: int, group: int) -> None:
+        """Set the owner of a new file. A directory with the set-group-ID bit decides the group."""
+        directory = os.stat(self.at(path.rpartition("/")[0]))
+        group = -1 if directory.st_mode & stat.S_ISGID else group
+        os.chown(self.at(path), user, group, follow_symlinks=False)
+
+    def unsynced(
+        self, content: UnsyncedBytes, names: UnsyncedNames
+    ) -> tuple[list[tuple[str, int, int]], list[tuple[str, str]]]:
+        """Return un-synced work: (path, first byte, end) of files, and (directory, name)
+        of names.
+        """
+        if content.clean and names.clean:
+            return [], []
+        paths = self.paths()
+        files = [
+            (paths[inode], *content.range(inode)) for inode in content.files() if inode in paths
+        ]
+        entries = [
+            (paths[directory], name)
+            for directory, changed in names.entries().items()
+            if directory in paths
+            for name in changed
+        ]
+        return files, entries
 
     def roll_back(
         self,

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import Final, NamedTuple
 
 from cluster.worlds.disks.mounted.syncs import Sync, Syncs
@@ -66,7 +65,7 @@ class FirstFiles:
             self._of_hooks.add(file)
             self._names_that_stay = self._names.newest
         if self._is_old(file, now_ns):
-            self._write_back(file)
+            self._syncs.write_back(file)
         changed_ns = self._began_ns if is_mapped else now_ns
         if self._content.records(file):
             changed_ns = min(changed_ns, self._dirty_since_ns.get(file, changed_ns))
@@ -96,7 +95,7 @@ class FirstFiles:
         now_ns, self._observer = self._observer.now_ns(), None
         for file in self._content.files():
             if file in self._of_hooks or self._is_old(file, now_ns):
-                self._write_back(file)
+                self._syncs.write_back(file)
         self._age_names(now_ns)
         if any(number <= self._names_that_stay for number in self._names.changes):
             commit = self._syncs.begin_commit()
@@ -137,9 +136,6 @@ class FirstFiles:
 
     def _is_old(self, file: int, now_ns: int) -> bool:
         return now_ns - self._dirty_since_ns.get(file, now_ns) >= WRITEBACK_NS
-
-    def _write_back(self, file: int) -> None:
-        self._syncs.timeline.now(file, partial(self._content.synced, file))
 
     def _age_names(self, now_ns: int) -> None:
         while self._new_names and now_ns - self._new_names[0][0] >= WRITEBACK_NS:

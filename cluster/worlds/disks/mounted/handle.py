@@ -19,3 +19,8 @@ class Handle:
     def synchronous(self) -> bool:
         """Whether each write is a sync (O_SYNC, O_DSYNC)."""
         return bool(self.flags & os.O_DSYNC)
+
+
+def is_mapped(flags: int | None) -> bool:
+    """Return whether a write is of mapped pages, which come without the flags of any open file."""
+    return flags is not None and not flags & os.O_ACCMODE

@@ -15,12 +15,12 @@ from typing import IO, Any
 
 from msgspec.structs import replace
 
-from cluster.worlds.disks.mounted.handle import Handle
+from cluster.worlds.disks.mounted.handle import Handle, is_mapped
 from cluster.worlds.disks.mounted.spans import Span
 from cluster.worlds.disks.mounted.stream import StreamWriter
 from cluster.worlds.disks.mounted.syncs import Sync
 from cluster.worlds.disks.mounted.unsynced_names import Link
-from cluster.worlds.disks.mounted.volume import Owner, Volume, is_mapped
+from cluster.worlds.disks.mounted.volume import Owner, Volume
 from cluster.worlds.disks.recorded_operations import ROOT, Kind, Operation, Place
 from cluster.worlds.file_tree import entries_below
 from cluster.worlds.linux.sparse_files import data_blocks

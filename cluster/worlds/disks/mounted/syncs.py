@@ -97,6 +97,14 @@ class Syncs:
         else:
             self.timeline.now(sync.inode, partial(self._content.doom, sync.inode))
 
+    def write_back(self, file: int) -> None:
+        """Store the bytes of a file, although no program has asked for that."""
+        self.timeline.now(file, partial(self._content.synced, file))
+
+    def needs_commit(self, file: int) -> bool:
+        """Return whether a file has changed by more than overwrites since the last commit."""
+        return self.journal.has(file, data_only=True) or self._content.needs_blocks(file)
+
     def truncated(self, file: int, size: int) -> None:
         """Record that the length of a file was set, perhaps to the one that it had."""
         if self._ext4 and not size:

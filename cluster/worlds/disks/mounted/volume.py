@@ -24,7 +24,7 @@ from cluster.power_loss import PAGE_BYTES, Below
 from cluster.worlds.disks.mounted.backing import Backing
 from cluster.worlds.disks.mounted.device import Device
 from cluster.worlds.disks.mounted.first_files import FirstFiles, Observer
-from cluster.worlds.disks.mounted.handle import Handle
+from cluster.worlds.disks.mounted.handle import Handle, is_mapped
 from cluster.worlds.disks.mounted.recorder import Recorder
 from cluster.worlds.disks.mounted.spans import Span, cutting_short
 from cluster.worlds.disks.mounted.sparse_file import KEEP_SIZE, PUNCH_HOLE, punch, undo_of
@@ -266,7 +266,7 @@ class Volume:
 
     def remove_directory(self, path: str) -> None:
         """Implement rmdir(2)."""
-        _require_empty(self._backing.at(path), path)
+        self._backing.require_empty(path)
         self._remove("rmdir", path)
 
     def hide(self, path: str, last_name: str) -> None:
@@ -388,24 +388,8 @@ class Volume:
         return self._bytes.written_back
 
     def unsynced(self) -> tuple[list[tuple[str, int, int]], list[tuple[str, str]]]:
-        """Return un-synced work: (path, first byte, end) of files, and (directory, name)
-        of names.
-        """
-        if self._bytes.clean and self._names.clean:
-            return [], []
-        paths = self._backing.paths()
-        files = [
-            (paths[inode], *self._bytes.range(inode))
-            for inode in self._bytes.files()
-            if inode in paths
-        ]
-        entries = [
-            (paths[directory], name)
-            for directory, names in self._names.entries().items()
-            if directory in paths
-            for name in names
-        ]
-        return files, entries
+        """See `Backing.unsynced`."""
+        return self._backing.unsynced(self._bytes, self._names)
 
     def next_operation(self) -> None:
         """Note that another operation than a rename begins: a file just hidden was not replaced."""
@@ -430,7 +414,7 @@ class Volume:
 
     def _store_everything(self) -> None:
         for inode in [*self._bytes.files()]:
-            self._syncs.timeline.now(inode, partial(self._bytes.synced, inode))
+            self._syncs.write_back(inode)
         self._store(self._syncs.begin_commit())
         self.recorder.record("settled", "")
 
@@ -463,13 +447,9 @@ class Volume:
 
     def _record_new(self, operation: str, path: str, inode: int, owner: Owner) -> None:
         """Set the owner of a new file or directory, and record it."""
-        parent, _, name = path.rpartition("/")
-        directory = os.stat(self._backing.at(parent))
         if owner is not None:
-            user, group = owner
-            group = -1 if directory.st_mode & stat.S_ISGID else group
-            os.chown(self._backing.at(path), user, group, follow_symlinks=False)
-        self._names.created(directory.st_ino, name, inode)
+            self._backing.give_to(path, *owner)
+        self._names.created(*self._directory_and_name(path), inode)
         self._first.created(inode)
         self._journal.reshaped(inode)
         self.recorder.fresh(inode)
@@ -532,7 +512,7 @@ class Volume:
         link = self._names.link(*self._directory_and_name(path), found.st_ino)
         real = self._backing.at(path)
         if stat.S_ISDIR(found.st_mode):
-            _require_empty(real, path)
+            self._backing.require_empty(path)
             self._keep(link, real)
         else:
             os.link(real, self._backing.kept(link), follow_symlinks=False)
@@ -608,8 +588,7 @@ class Volume:
         """Keep a part. Mostly the journal has just been committed; if not, only overwrites tear."""
         files = set(self._bytes.files())
         if not below(4):
-            files -= {one for one in files if self._journal.has(one, data_only=True)}
-            files -= {one for one in files if self._bytes.needs_blocks(one)}
+            files -= {one for one in files if self._syncs.needs_commit(one)}
         elif self._any_sync_stores_names:
             self._store(self._syncs.begin_commit(torn=True))
         else:
@@ -618,14 +597,3 @@ class Volume:
         self.zeroed = self._backing.roll_back(
             self._bytes, self._names, names, dict.fromkeys(files, below), zeros=self._zeros
         )
-
-
-def is_mapped(flags: int | None) -> bool:
-    """Return whether a write is of mapped pages, which come without the flags of any open file."""
-    return flags is not None and not flags & os.O_ACCMODE
-
-
-def _require_empty(real: str, path: str) -> None:
-    with os.scandir(real) as entries:
-        if any(True for _ in entries):
-            raise OSError(errno.ENOTEMPTY, "the directory is not empty", path)
