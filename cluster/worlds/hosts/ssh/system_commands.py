@@ -43,7 +43,7 @@ class SystemCommands(NodeCommands):
     NAMES = (
         *NodeCommands.NAMES,
         *("do", "run", "start", "stop_listening", "version", "write"),
-        *("arm", "disk_fault", "limit"),
+        *("arm", "disk_fault", "end_first_start", "limit"),
     )
 
     def __init__(self, send: Send) -> None:
