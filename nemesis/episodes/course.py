@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from cluster.worlds.world import World
 from harness.generator import SECOND_NS
-from nemesis.episodes.failed_steps import Attempt
+from nemesis.episodes.failed_steps import RunningStep
 
 STUCK: Final = ("not_ready", "refused", "is_overdue")
 """The fields of an episode after which the system was not well."""
@@ -21,7 +21,7 @@ class Course:
         self.coming: deque[str] = deque()
         self.done: dict[str, Any] = {}
         """The fields that the completion of the episode adds."""
-        self.attempt: Attempt
+        self.step: RunningStep
         """The present step. It must be told if it does not work."""
 
     def begin(self, steps: Sequence[str]) -> None:
@@ -37,7 +37,7 @@ class Course:
     def failed_at(self, nodes: Sequence[str], words: str) -> None:
         """As `saw`, for what has kept the present step from working at all its `nodes`."""
         self.saw(words)
-        self.attempt.failed_at(dict.fromkeys(nodes, words))
+        self.step.failed_at(dict.fromkeys(nodes, words))
 
     def is_stuck(self) -> bool:
         """Return whether the system is not well although all faults were undone."""

@@ -14,7 +14,7 @@ from harness.checkers.run.missed_faults import FAILED_STEPS
 from nemesis.episodes.faults import Faults
 
 
-class Attempt:
+class RunningStep:
     """One step, which may end after later ones have begun.
 
     `done` has the fields of its episode; None for a random one. `served_ns` is when the last write

@@ -34,7 +34,7 @@ class FirstPower:
     """Has the verb ``first-power``."""
 
     def __init__(
-        self, faults: Faults, course: Course, await_writes: Callable[[str], Awaitable[bool]]
+        self, faults: Faults, course: Course, await_writes: Callable[[str], Awaitable[None]]
     ) -> None:
         self._faults, self._course, self._await_writes = faults, course, await_writes
         self._world = cast("Any", faults.world)

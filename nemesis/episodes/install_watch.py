@@ -95,7 +95,7 @@ class InstallWatch:
             return False
 
         if not await wait_until(self._faults.world, is_created, TRANSFER_NS, _POLL_NS):
-            self._course.attempt.failed_at(dict.fromkeys(nodes, "no such file was created"))
+            self._course.step.failed_at(dict.fromkeys(nodes, "no such file was created"))
 
     def all_have_caught_up(self) -> None:
         """Record the installs since the last calm."""

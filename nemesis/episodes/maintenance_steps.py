@@ -29,7 +29,7 @@ class MaintenanceSteps:
         running = [node for node in nodes if self._world.running(node)]
         self._faults.note(running)
         self._crashes.enter(running, name)
-        attempt, counts = self._course.attempt, self._course.done["counts"]
+        step, counts = self._course.step, self._course.done["counts"]
         errors: dict[str, str] = {}
 
         async def maintain_at(node: str) -> None:
@@ -42,7 +42,7 @@ class MaintenanceSteps:
                 counts[f"failed maintenance {name}"] += 1
             errors[node] = reply.message or reply.code
             if len(errors) == len(running):
-                attempt.failed_at(errors)
+                step.failed_at(errors)
 
         for node in running:
             self._under_way += 1

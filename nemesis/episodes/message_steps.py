@@ -83,7 +83,7 @@ class MessageSteps:
 
     def _note_unseen(self, failure: WorldFailed) -> None:
         self._course.saw(f"no message can be seen: {failure}", "messages not watched")
-        self._course.attempt.cannot_work(str(failure))
+        self._course.step.cannot_work(str(failure))
 
     async def await_messages(self, nodes: list[str]) -> None:
         """Wait until nodes whose messages were learned send again."""

@@ -41,8 +41,8 @@ class RollbackSteps:
     async def roll_back(self, nodes: Sequence[str]) -> None:
         """Copy the disk of the first node, let it go on, and start it on that copy."""
         faults, world, node = self._faults, self._world, nodes[0]
-        attempt = self._course.attempt
-        attempt.makes_own_faults()
+        step = self._course.step
+        step.makes_own_faults()
         await faults.kill([node])
         await world.damage(node, FileDamage(kind="keep"))
         await self._await_calm()
@@ -50,7 +50,7 @@ class RollbackSteps:
         if self._course.is_stuck():
             return
         if not await self._await_writes(WRITES):
-            attempt.failed("no write was acknowledged after the disk was copied")
+            step.failed("no write was acknowledged after the disk was copied")
             return
         demand = world.system.on_old_disk if service_of(node) == OWN else ""
         await faults.kill([node])
@@ -59,7 +59,7 @@ class RollbackSteps:
             await world.damage(node, FileDamage(kind="stale"))
             self._course.saw(f"{node} has its old disk", "rollbacks")
         else:
-            attempt.failed(f"no write was acknowledged without {node}")
+            step.failed(f"no write was acknowledged without {node}")
         if demand == MUST_REFUSE:
             await self._await_refusal(node)
         elif not demand:

@@ -32,7 +32,7 @@ from nemesis.episodes.child_steps import ChildSteps
 from nemesis.episodes.course import Course
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
-from nemesis.episodes.failed_steps import Attempt
+from nemesis.episodes.failed_steps import RunningStep
 from nemesis.episodes.faults import MS_NS, Faults
 from nemesis.episodes.first_power import FirstPower
 from nemesis.episodes.install_watch import InstallWatch
@@ -192,7 +192,7 @@ class _Runner:
                 continue
             done["steps"].append(text)
             notes = done if is_exact else None
-            self._course.attempt = Attempt(text, faults, notes, self._clients.served_ns)
+            self._course.step = RunningStep(text, faults, notes, self._clients.served_ns)
             await self._step(*shlex.split(text))
             if self._course.is_stuck():
                 break
@@ -243,7 +243,7 @@ class _Runner:
     async def slow_motion(self, delay_ms: str) -> None:
         await self._faults.slow_motion(delay_ms)
         if error := self._faults.why_no_delay:
-            self._course.attempt.cannot_work(error)
+            self._course.step.cannot_work(error)
 
     async def heal_disk(self, nodes: list[str]) -> None:
         """Let the nodes go on with good disks, if they do; restoring them still restarts them."""
@@ -256,11 +256,11 @@ class _Runner:
         files: with an even seed anywhere in their data, with an odd one in small files as often as
         in large ones.
         """
-        attempt = self._course.attempt
-        attempt.makes_own_faults()
+        step = self._course.step
+        step.makes_own_faults()
         await self._faults.kill(nodes)
         if not await self._await_writes(CALM_WRITES):
-            attempt.failed("the other nodes acknowledged no write")
+            step.failed("the other nodes acknowledged no write")
             return
         damage = FileDamage(kind="flip", count=int(bits), seed=int(seed), spread=int(seed) % 2 == 1)
         errors = {}
@@ -274,7 +274,7 @@ class _Runner:
                 files = ", ".join(dict.fromkeys(path for path, _, _ in done["bits"]))
                 self._course.saw(f"bits inverted in {files}", "damaged")
         if len(errors) == len(nodes):
-            attempt.failed_at(errors)
+            step.failed_at(errors)
 
     async def remove(self, nodes: list[str]) -> None:
         """Remove the first node from the cluster; restoring it adds it with an empty disk."""
@@ -300,7 +300,7 @@ class _Runner:
         cut off.
         """
         faults, node = self._faults, nodes[0]
-        self._course.attempt.makes_own_faults()
+        self._course.step.makes_own_faults()
         for _ in range(LEAD_TRIES):
             leader = await faults.leader()
             if leader in ("", node) or node not in faults.serving():
@@ -318,7 +318,7 @@ class _Runner:
         if leader == node:
             self._course.done["counts"]["made to lead"] += 1
         else:
-            self._course.attempt.failed(f"{leader or 'no node'} leads, not {node}")
+            self._course.step.failed(f"{leader or 'no node'} leads, not {node}")
 
     # -- crash points ------------------------------------------------------------------------------
 
@@ -350,7 +350,7 @@ class _Runner:
             await self._faults.fail_disk(nodes, error, point.pattern)
             self._crash_wait_ns = min(self._work_ns, max(SECOND_NS, point.wait_ns))
         else:
-            self._course.attempt.failed(f"no {operation} was seen in the phase {phase}")
+            self._course.step.failed(f"no {operation} was seen in the phase {phase}")
 
     # -- waits -------------------------------------------------------------------------------------
 
@@ -413,7 +413,7 @@ class _Runner:
 
     async def await_leader(self) -> None:
         if not await self._await_leader():
-            self._course.attempt.failed("no node leads")
+            self._course.step.failed("no node leads")
 
     async def _await_leader(self) -> bool:
         if not self._faults.has_majority():
@@ -431,7 +431,7 @@ class _Runner:
 
     async def await_writes(self, count: str) -> None:
         if not await self._await_writes(int(count)):
-            self._course.attempt.failed("no write was acknowledged")
+            self._course.step.failed("no write was acknowledged")
 
     async def _await_writes(self, least: int) -> bool:
         """Wait for a write that begins from now on, and then for the rest; return whether there was
@@ -467,7 +467,7 @@ class _Runner:
         await wait_until(self._world, lambda: self._clients.reads >= int(count), limit_ns)
         self._course.saw(f"{self._clients.reads} reads answered")
         if int(count) and not self._clients.reads:
-            self._course.attempt.failed("no read was answered")
+            self._course.step.failed("no read was answered")
 
     async def await_work(self) -> None:
         """As `await_calm`; also, each workload must work again, and earlier jobs must be done."""

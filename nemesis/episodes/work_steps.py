@@ -52,7 +52,7 @@ class WorkSteps:
             await wait_until(self._world, is_over, limit_ns, 2 * BURST_GAP_NS)
         self._course.saw(f"a burst of {clients.writes + clients.reads} operations", "bursts")
         if int(count) and limit_ns and not clients.writes + clients.reads:
-            self._course.attempt.failed("no operation succeeded")
+            self._course.step.failed("no operation succeeded")
 
     async def await_busy(self) -> None:
         """Wait until the answers show that the backlog is being worked on."""

@@ -121,15 +121,15 @@ class ReferenceSteps(Crashes):
         """Ask the leader to let the first node lead."""
         leader = await self._faults.leader()
         if not leader:
-            self._course.attempt.failed("no node leads")
+            self._course.step.failed("no node leads")
             return
         reply = await self._ask(leader, "transfer", {"target": nodes[0]})
         if reply.status == "refused" and leader != nodes[0]:
-            self._course.attempt.failed(reply.message or reply.code)
+            self._course.step.failed(reply.message or reply.code)
 
     async def damage_log(self, nodes: Sequence[str], seed: str) -> None:
         """Kill the nodes, and invert a bit in their logs."""
-        self._course.attempt.makes_own_faults()
+        self._course.step.makes_own_faults()
         await self._faults.kill(nodes)
         path = f"g{self._faults.group}/wal"
         damage = FileDamage(kind="flip", path=path, seed=int(seed), spared_bytes=TAIL_BYTES)
@@ -143,7 +143,7 @@ class ReferenceSteps(Crashes):
                 self._faults.damaged.append(node)
                 self._course.saw(f"a bit inverted in {path}", "damaged")
         if len(errors) == len(nodes):
-            self._course.attempt.failed_at(errors)
+            self._course.step.failed_at(errors)
 
     async def _ask(self, node: str, what: str, body: dict[str, Any]) -> Reply:
         with closing(self._faults.world.connect(node)) as connection:

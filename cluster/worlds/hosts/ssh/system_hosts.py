@@ -382,7 +382,7 @@ class RemoteNetwork:
             self._equipment[host.name] = host.agent.call("system_equipment", address=host.address)
 
         def apply(host: RemoteHost) -> None:
-            links = {"addresses": addresses, "cut": self._cut, "faults": faults}
+            links: dict[str, Any] = {"addresses": addresses, "cut": self._cut, "faults": faults}
             gaps.append(host.agent.call("system_links", **links, equipment=self._equipment))
 
         gaps: list[str] = []
