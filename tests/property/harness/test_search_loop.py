@@ -328,7 +328,10 @@ def test_a_failure_behind_a_seed_that_ran_out_of_time_is_reported(tmp_path) -> N
 
 def test_the_results_of_a_system_do_not_wait_long_for_a_slow_seed(tmp_path) -> None:
     """The first seed never ends; far more than were started with it get their turn."""
-    script = searched(tmp_path, "simulated", [Run(takes_s=inf), *[Run()] * 20, Run("invalid")])
+    runs = [Run(takes_s=inf), *[Run()] * 20, Run("invalid")]
+
+    # With a list of faults, its last entries would wait for the one that the first seed has.
+    script = searched(tmp_path, "simulated", runs, mode=SearchMode())
 
     assert (script.summary.seeds, others(script)) == (21, [("unchecked", 0)])
 

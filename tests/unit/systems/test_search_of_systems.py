@@ -371,7 +371,7 @@ def test_a_seed_at_full_speed_does_not_make_up_for_them(found) -> None:
     single = msgspec.structs.replace(SCENARIO, nodes=1)
     mode = SearchMode(profiles=True, workloads=("counter+register+set",))
 
-    runs = [True, cut_off(), cut_off(), True, *[cut_off()] * 6]
+    runs = [True, *[cut_off()] * 3, True, *[cut_off()] * 5]
 
     summary, _ = found(*runs, scenario=single, mode=mode)
 

@@ -79,6 +79,7 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
         "log_record.py",
         "node_names.py",
         "old_disks.py",
+        "python_path.py",
         "rules.py",
         "systems",
         "telling_line.py",
