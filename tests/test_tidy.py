@@ -59,7 +59,7 @@ EDGES = {
     "cluster/worlds/disks/directory_tree.py": "real files",
     "cluster/worlds/file_tree.py": "real files",
     "cluster/worlds/linux/watchdog.py": "a thread that measures real time, and signals",
-    "cluster/worlds/linux/waits.py": "waits for real programs and locks",
+    "cluster/worlds/waits.py": "waits for real programs and locks",
     "cluster/worlds/linux/guard.py": "starts a process",
     "cluster/worlds/linux/limits.py": "limits of real processes and disks",
     "cluster/worlds/linux/linux_calls.py": "system calls",

@@ -55,6 +55,10 @@ def missing_fields(commands, capsys, release):
     return fields_missing_in(printed, release)
 
 
+def _name_and_word(run):
+    return run[0], str(run[1]).lower()
+
+
 def read_and_render(store, plotted=None):
     """Assert that each run is read whole and rendered. Return the sorted names and verdicts.
 
@@ -71,7 +75,9 @@ def read_and_render(store, plotted=None):
         else:
             write_report(run)
         assert run.report.exists(), run.path
-    return sorted((run.test_name, reprise.load(run.path).valid) for run in runs)
+    return sorted(
+        ((run.test_name, reprise.load(run.path).valid) for run in runs), key=_name_and_word
+    )
 
 
 def replayed(run, capsys, *options):

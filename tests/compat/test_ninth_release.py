@@ -47,7 +47,7 @@ def test_its_runs_are_read_whole_and_rendered(store):
     assert read_and_render(store, plotted=[]) == [
         ("append-raftstore", False),
         ("append-raftstore", True),
-        ("append-raftstore", True),
+        ("append-raftstore", "unknown"),
         ("open", False),
         ("registry", True),
         ("registry", True),

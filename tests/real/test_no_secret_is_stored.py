@@ -48,11 +48,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         elements.append(int(self.path[1:]))
-        print("added", elements[-1], said, flush=True)
+        # Lines of two threads that run into each other would be rare causes, slow to measure.
+        os.write(1, f"added {elements[-1]} {said}\\n".encode())
         with open(f"{sys.argv[2]}/journal", "a") as journal:
             journal.write(f"\\0 {elements[-1]} {said}")
         if LOST:
-            print("panic: refused", said, flush=True)
+            os.write(1, f"panic: refused {said}\\n".encode())
         self.do_GET()
 
 LOST = 1

@@ -37,7 +37,7 @@ def reprise(capsys, tmp_path):
 def failed(require, tmp_path_factory) -> Path:
     require("redis", "is simulated")
     store = tmp_path_factory.mktemp("simulated")
-    assert main(["run", *EVERYSEC, "--seed", "2", "--quiet", "--store", str(store)]) == 1
+    assert main(["run", *EVERYSEC, "--seed", "3", "--quiet", "--store", str(store)]) == 1
     return (store / "latest").resolve()
 
 

@@ -28,7 +28,7 @@ from cluster.user_cache import cache_folder
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.installed import installed_parts
 from cluster.worlds.linux.archives import unpack
-from cluster.worlds.linux.waits import lock_within
+from cluster.worlds.waits import lock_within
 
 BYTES_MAX = 10_000_000_000
 """Above this size the images go that were not used for the longest time."""

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from cluster.worlds.errors import WorldUnavailable
 from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.linux.waits import TOOL_S, run_within
+from cluster.worlds.waits import TOOL_S, run_within
 
 SOURCE = Path(__file__).with_suffix(".c")
 _COMPILERS = ("cc", "gcc", "clang")

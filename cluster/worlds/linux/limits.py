@@ -12,7 +12,7 @@ from pathlib import Path
 
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.linux.waits import TOOL_S, run_within
+from cluster.worlds.waits import TOOL_S, run_within
 from cluster.worlds.world import Limits
 
 _PERIOD_US = 100_000

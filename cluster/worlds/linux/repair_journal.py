@@ -22,7 +22,7 @@ from cluster.decoding import prepared
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux.cleanup import runtime_directory, start_ticks
 from cluster.worlds.linux.programs import LocalRunner, missing_programs, works_apart
-from cluster.worlds.linux.waits import TOOL_S, lock_within
+from cluster.worlds.waits import TOOL_S, lock_within
 
 ROOT_QDISC = "7e57:"
 """The handle of every root queue that we add to a device; queues with other handles are

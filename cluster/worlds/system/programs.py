@@ -16,8 +16,8 @@ from cluster.systems.services import services_of
 from cluster.systems.system import Node, Service, System
 from cluster.worlds.errors import SystemMistake, WorldFailed, WorldMissing
 from cluster.worlds.linux import programs
-from cluster.worlds.linux.waits import run_within
 from cluster.worlds.system.hooks import plain_hook
+from cluster.worlds.waits import run_within
 
 _VERSION_S = 30.0
 _SHELLS = ("sh", "bash")

@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from cluster.worlds.linux.waits import GIT_S, run_within
+from cluster.worlds.waits import GIT_S, run_within
 from commands.campaign.bisect.rules import Mark
 from commands.campaign.run.swept_folder import swept_folder
 from commands.campaign.run.world_errors import world_errors

@@ -6,7 +6,7 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.worlds.linux.waits import GIT_S
+from cluster.worlds.waits import GIT_S
 from harness.manual import HOME, IN_CHECKOUT
 from harness.records.changes import ChangedFiles
 from harness.records.night_evidence import Commit

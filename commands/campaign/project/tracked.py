@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 from typing import Final
 
-from cluster.worlds.linux.waits import GIT_S
+from cluster.worlds.waits import GIT_S
 from commands.campaign.project.references import script_of
 
 _DOCUMENT_ENDINGS: Final = (".md", ".markdown", ".rst", ".adoc", ".pdf")

@@ -32,6 +32,8 @@ NO_SETTINGS = {
     "stress_disks",
     "aimed_kill",
     "aimed_power_loss",
+    "aimed_snapshot",
+    "cutovers",
 }
 """Options that list operations, two that only real nodes have, and the main job's own faults."""
 

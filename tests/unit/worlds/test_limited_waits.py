@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.waits import lock_within, run_within
+from cluster.worlds.waits import lock_within, run_within
 
 ROOT = Path(__file__).parents[3]
 WITHOUT_LIMIT = {

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux import entering
 from cluster.worlds.linux.cleanup import start_ticks, status_of
-from cluster.worlds.linux.waits import run_within
+from cluster.worlds.waits import run_within
 
 FILE_SYSTEM = "fuse.reprise-power"
 """The file system type of these disks in the mount table."""

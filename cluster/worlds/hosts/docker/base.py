@@ -21,7 +21,7 @@ from cluster.systems.compose.engine import IMAGE_S, NO_PULL
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.docker.waits import await_image
 from cluster.worlds.hosts.docker.wheels import IMAGE
-from cluster.worlds.linux.waits import lock_within, run_within
+from cluster.worlds.waits import lock_within, run_within
 
 if TYPE_CHECKING:
     from docker import DockerClient

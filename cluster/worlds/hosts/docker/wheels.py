@@ -19,7 +19,7 @@ import msgspec
 
 from cluster.systems.compose.engine import IMAGE_S
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.waits import run_within
+from cluster.worlds.waits import run_within
 
 IMAGE = Path(__file__).parents[3] / "image"
 """The folder with the Dockerfile."""

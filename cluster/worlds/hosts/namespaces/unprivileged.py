@@ -18,8 +18,8 @@ from cluster.worlds.disks.mounted.power_disk import require_fuse, require_mount
 from cluster.worlds.errors import HostUnfit, WorldFailed
 from cluster.worlds.linux.machine_speed import slowness
 from cluster.worlds.linux.programs import PACKAGES, missing_programs
-from cluster.worlds.linux.waits import TOOL_S, run_within
 from cluster.worlds.platforms import linux_obstacle, require_linux, why_no_namespaces
+from cluster.worlds.waits import TOOL_S, run_within
 
 _ENTER = ("unshare", "--user", "--map-root-user", "--net", "--mount")
 _WITH_LOOPBACK = ("sh", "-c", '(PATH=$PATH:/usr/sbin:/sbin; ip link set lo up) && exec "$@"', "sh")

@@ -10,6 +10,7 @@ import io
 import os
 import re
 import signal
+import threading
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -171,7 +172,8 @@ class SimulatedWorld(SystemWorld):
     def expect_end(self, duration_ns: int) -> None:
         """Let the simulation end as unknown if it lasts much longer than this from now on."""
         SUPERVISOR.set_deadline(duration_ns + _GRACE_NS)
-        if watchdog := WATCHDOG.get():  # unlike the supervisor, it can name a call that is stuck
+        watchdog = WATCHDOG.get()  # unlike the supervisor, it can name a call that is stuck
+        if watchdog and threading.current_thread() is threading.main_thread():
             signal.signal(signal.SIGALRM, watchdog.interrupt_call)
             alarm_ns = duration_ns + _GRACE_NS - _ALARM_NS
             signal.setitimer(signal.ITIMER_REAL, alarm_ns / SECOND_NS, TICK_S)
