@@ -87,14 +87,11 @@ def test_a_system_survives_the_loss_of_its_first_files_unless_that_is_a_known_we
     require(system.partition("-")[0], "is tested")
     # One node starts so quickly that its files are young on a busy machine too.
     failing = {"nodes": 1, "options": {"recovery_timeout_s": 25}} if system in FIRST_FILES else {}
+    scenario = FIRST_START.read_text()
+    if system == "rabbitmq":
+        scenario = scenario.replace('workload = "set"', 'workload = "queue"')
 
-    result = reprise.run(
-        "queue" if system == "rabbitmq" else "set",
-        scenario=FIRST_START.read_text(),
-        system=system,
-        store=tmp_path,
-        **failing,
-    )
+    result = reprise.run(scenario=scenario, system=system, store=tmp_path, **failing)
 
     assert result.valid is (system not in FIRST_FILES), result.findings
     assert result.data["facts"]["power_losses"] >= 1
