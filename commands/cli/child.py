@@ -22,6 +22,9 @@ def _begin() -> None:
     threading.Thread(target=_interrupt_when_input_ends, daemon=True).start()
     # Before packages of the same names that the caller may have installed.
     sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
+    from cluster.python_path import restore_python_path
+
+    restore_python_path()
 
 
 def explore(given: dict[str, Any]) -> int:

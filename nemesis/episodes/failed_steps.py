@@ -31,6 +31,10 @@ class RunningStep:
         """Let only the faults count that were made until now."""
         self._undisturbed = self._undisturbed_now()
 
+    def is_unexcused(self) -> bool:
+        """Return whether some nodes have no fault that would explain its failure."""
+        return bool(self._undisturbed_now())
+
     def failed(self, error: str) -> None:
         """Note that a step which needs all members did not work."""
         healthy = self._undisturbed_now()

@@ -34,14 +34,16 @@ class FirstPower:
     """Has the verb ``first-power``."""
 
     def __init__(
-        self, faults: Faults, course: Course, await_writes: Callable[[str], Awaitable[None]]
+        self, faults: Faults, course: Course, await_writes: Callable[[str], Awaitable[bool]]
     ) -> None:
         self._faults, self._course, self._await_writes = faults, course, await_writes
         self._world = cast("Any", faults.world)
 
     async def first_power(self, nodes: Sequence[str]) -> None:
         """Cut the power after an acknowledged write: before it, a program has promised nothing."""
-        await self._await_writes("1")
+        if not await self._await_writes("1"):
+            self._course.done["is_cut_short"] = True  # so the list of faults tries it again
+            return
         at_stake = self._world.untrusted.difference(self._world.first_files)
         await self._faults.power(nodes)
         for node in nodes:

@@ -151,7 +151,7 @@ class _Runner:
             self._faults,
             self._course,
             self._crashes,
-            lambda: max(self._work_ns, self._patience.limit_ns),
+            lambda: self._until_failed_ns(max(self._work_ns, self._patience.limit_ns)),
         )
         self._messages = MessageSteps(self._faults, self._course, self._work_ns)
         self._work = WorkSteps(self._faults, clients, self._course)
@@ -199,7 +199,9 @@ class _Runner:
         if self._course.coming:
             self._note_cut()
         if is_exact:  # an operation that nobody awaits must not fail unseen
-            await wait_until(self._world, self._maintenance.is_idle, REACTION_NS)
+            await wait_until(
+                self._world, self._maintenance.is_idle, self._until_failed_ns(REACTION_NS)
+            )
         if self._signals.differing_replicas:  # no calm has followed, but the finding names installs
             self._installs.all_have_caught_up()
         if self._course.is_stuck() and isinstance(self._world, Looks):
@@ -214,6 +216,11 @@ class _Runner:
         """Undo all faults."""
         await self._crashes.disarm()
         await self._faults.undo()
+
+    def _until_failed_ns(self, usual_ns: int) -> int:
+        """A wait whose end would make the run unknown gets at least the time of a failover."""
+        is_judged = self._course.step.is_unexcused()
+        return max(usual_ns, self._patience.first_ns) if is_judged else usual_ns
 
     def _makes_no_more_faults(self) -> bool:
         return 0 < self._end_ns < self._world.now_ns() or self._signals.has_failed
@@ -429,9 +436,10 @@ class _Runner:
         self._faults.other_leaders.clear()  # its shard has no successor, so follow another
         return False
 
-    async def await_writes(self, count: str) -> None:
-        if not await self._await_writes(int(count)):
+    async def await_writes(self, count: str) -> bool:
+        if not (has_written := await self._await_writes(int(count))):
             self._course.step.failed("no write was acknowledged")
+        return has_written
 
     async def _await_writes(self, least: int) -> bool:
         """Wait for a write that begins from now on, and then for the rest; return whether there was
@@ -444,7 +452,8 @@ class _Runner:
         if not self._faults.has_majority():
             return False
         lost_ns, self._lost_ns = self._lost_ns, -1
-        first = wait_until(world, lambda: clients.writes, self._patience.limit_ns)
+        limit_ns = self._until_failed_ns(self._patience.limit_ns)
+        first = wait_until(world, lambda: clients.writes, limit_ns)
         if not await outage(world, first):
             self._patience.in_vain()
             self._course.saw("no write was acknowledged")

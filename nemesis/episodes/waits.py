@@ -39,7 +39,7 @@ class Patience:
     LEAST_NS: Final = SECOND_NS
 
     def __init__(self, first_ns: int) -> None:
-        self._guess_ns = first_ns
+        self.first_ns = self._guess_ns = first_ns
         self._slowest_ns = 0
 
     @property

@@ -11,7 +11,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "raft_store" / "system.py"
 STORE = """
-import runpy
+import runpy, time
 example = runpy.run_path({example!r})
 
 class Client(example["Client"]):
@@ -20,6 +20,7 @@ class Client(example["Client"]):
         self.name = node.name
 
     def snapshot(self):
+        time.sleep(1 if self.name == "n3" else 0)
         if self.name != "n2":
             raise OSError("no such command")
 
@@ -73,6 +74,7 @@ def reasons(tmp_path, monkeypatch):
     [
         ("maintain n1 snapshot, await-maintenance", "no such command"),
         ("maintain n1 snapshot", "no such command"),
+        ("maintain n3 snapshot", "no such command"),
         ("partition n3, await-writes 5, maintain n1 snapshot, await-maintenance", "no such"),
         ("kill n1, await-calm, maintain n1 snapshot, await-maintenance", "no such command"),
         ("lead n2, kill n3", "'lead n2' failed: n1 leads, not n2"),

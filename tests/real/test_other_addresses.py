@@ -23,7 +23,7 @@ from cluster.worlds.hosts.ssh.local_links import LocalLinks, own_equipment
 from cluster.worlds.linux.programs import LocalRunner
 from cluster.worlds.linux.repair_journal import ChangeLog
 from cluster.worlds.network.faults import HostNetwork
-from cluster.worlds.network.packet_queue import report_gap
+from cluster.worlds.network.packet_queue import REPORTED_GAPS
 from cluster.worlds.world import LinkFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -253,7 +253,9 @@ def test_clients_are_cut_off_at_all_addresses(lab: NamespaceLab, tmp_path: Path)
         copies_are(lab, {("n1", CLIENT): 0, (CLIENT, "n1"): 0})
 
 
+@pytest.mark.parametrize("lacking", ["iptables-save", "--mac-source"])
 def test_a_host_that_cannot_queue_packets_says_which_it_misses(
+    lacking: str,
     lab: NamespaceLab,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
@@ -263,12 +265,12 @@ def test_a_host_that_cannot_queue_packets_says_which_it_misses(
     call = LocalRunner.__call__
 
     def without_iptables(runner: LocalRunner, words: Sequence[str], text: str = "") -> str:
-        if words[0].startswith("iptables"):
+        if lacking in f"{words[0]} {text}":
             raise WorldFailed("iptables is missing")
         return call(runner, words, text)
 
     monkeypatch.setattr(LocalRunner, "__call__", without_iptables)
-    report_gap.cache_clear()
+    REPORTED_GAPS.clear()
     with closing(host_network(lab, tmp_path)) as network:
         network.degrade([("n1", "n2"), ("n2", "n1")], LinkFault(bandwidth_bps=5600))
         assert "htb" in LocalRunner(lab.places["n1"].namespace)(["tc", "qdisc", "show"])
@@ -276,3 +278,5 @@ def test_a_host_that_cannot_queue_packets_says_which_it_misses(
     [line] = capsys.readouterr().err.splitlines()
     assert "multicasts" in line
     assert line.endswith("iptables is missing")
+    assert [f"reprise: {gap}" for gap in REPORTED_GAPS] == [line]
+    REPORTED_GAPS.clear()

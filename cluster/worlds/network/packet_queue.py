@@ -7,11 +7,11 @@ to a daemon. Each is replaced in one transaction, and other packets never leave 
 from __future__ import annotations
 
 import os
+import select
 import subprocess
 import sys
 from collections.abc import Mapping
 from contextlib import ExitStack, suppress
-from functools import cache
 from typing import Literal
 from zlib import crc32
 
@@ -25,10 +25,13 @@ from cluster.worlds.linux.repair_journal import Change, ChangeLog
 from cluster.worlds.network.packet_queue_daemon import Counts, Order
 from cluster.worlds.network.packet_queue_duplicates import DOUBLE_MARK
 from cluster.worlds.network.packet_queue_fates import OTHER_ADDRESSES, AddressLink, Receiver
+from cluster.worlds.waits import TOOL_S
 from cluster.worlds.world import LinkFault
 
-__all__ = ["AddressLink", "Hook", "PacketQueue", "render_rules", "report_gap"]
+__all__ = ["REPORTED_GAPS", "AddressLink", "Hook", "PacketQueue", "render_rules", "report_gap"]
 
+REPORTED_GAPS: list[str] = []
+"""What the hosts of this process cannot do. The results of a run with bad links say that too."""
 _END_S = 5.0
 _FINDS_NEIGHBOURS = ("neighbour-solicitation", "neighbour-advertisement")
 
@@ -73,19 +76,23 @@ class PacketQueue:
         Most programs send nothing to other addresses. If only these are asked for and the host
         cannot do it, that is a `gap`.
         """
-        if self._daemon is None:
-            is_needed = any(target != OTHER_ADDRESSES for _, target in faults)
-            if not faults or (self.gap and not is_needed):
-                return
-            try:
+        is_needed = any(target != OTHER_ADDRESSES for _, target in faults)
+        if self._daemon is None and (not faults or (self.gap and not is_needed)):
+            return
+        try:
+            if self._daemon is None:
                 self._start()
-            except WorldFailed as failure:
+            self._give(faults, receiver)
+        except WorldFailed as failure:
+            has_worked = any(self._rules.values())
+            if not has_worked:
                 with suppress(WorldFailed):
                     self.close()  # so that the run can go on without such faults
-                if is_needed:
-                    raise
-                self.gap = f"multicasts, broadcasts and packets to added addresses: {failure}"
-                return
+            if is_needed or has_worked:
+                raise
+            self.gap = f"multicasts, broadcasts and packets to added addresses: {failure}"
+
+    def _give(self, faults: Mapping[AddressLink, LinkFault], receiver: Receiver | None) -> None:
         order = Order([(*link, fault) for link, fault in faults.items()], receiver)
         self._counts = self._send_order(order)
         self._order = order
@@ -123,6 +130,9 @@ class PacketQueue:
         try:
             self._add_chain("ip6tables")
         except WorldFailed as failure:
+            if self._rules.pop("ip6tables", None) is not None:
+                with suppress(WorldFailed):
+                    self._changes.undo(self._change("ip6tables"))
             self.gap = f"packets of IPv6: {failure}"
         words = [
             *elevation(),
@@ -162,6 +172,9 @@ class PacketQueue:
         try:
             daemon.stdin.write(msgspec.json.encode(order) + b"\n")
             daemon.stdin.flush()
+            if not select.select([daemon.stdout], [], [], TOOL_S)[0]:
+                daemon.kill()
+                raise WorldFailed(f"the packet queue daemon has not answered within {TOOL_S:g} s")
             answer = daemon.stdout.readline()
         except BrokenPipeError:
             answer = b""
@@ -180,11 +193,12 @@ def _end(daemon: subprocess.Popen[bytes]) -> None:
         daemon.communicate()
 
 
-@cache
 def report_gap(gap: str) -> None:
     """Tell the user of a `PacketQueue.gap`, once."""
-    if gap:
-        sys.stderr.write(f"reprise: bad links do not delay, duplicate or slow down {gap}\n")
+    words = f"bad links do not delay, duplicate or slow down {gap}"
+    if gap and words not in REPORTED_GAPS:
+        REPORTED_GAPS.append(words)
+        sys.stderr.write(f"reprise: {words}\n")
 
 
 def render_rules(

@@ -342,8 +342,8 @@ def _about_services(system: System, plan: SystemPlan, observed: Observed) -> dic
         services["not_honoured"] = [*limits_of(system, asked, observed.state), *deployment.notes]
         if plan.scenario.world == "docker":
             services["not_honoured"].append(limit_of_power_losses(deployment.containers))
-    if observed.why_not_silent:
-        services.setdefault("not_honoured", []).append(observed.why_not_silent)
+    if observed.not_honoured:
+        services.setdefault("not_honoured", []).extend(observed.not_honoured)
     return services
 
 

@@ -12,9 +12,10 @@ import msgspec
 
 from cluster.effects import EFFECTS
 from cluster.systems.refused_commands import CommandRefused
-from cluster.trace import Event
+from cluster.trace import Event, Fault
 from cluster.worlds.errors import SystemMistake
 from cluster.worlds.file_tree import files_below
+from cluster.worlds.network.packet_queue import REPORTED_GAPS
 from cluster.worlds.system.programs import noted_commands
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
@@ -67,7 +68,8 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     service_programs: dict[str, str] = {}
     commands: list[tuple[str, ...]] = []
     """See `noted_commands`."""
-    why_not_silent: str = ""
+    not_honoured: list[str] = []
+    """What its faults could not do on these hosts."""
     is_cut_off: bool = False
     wait: Wait | None = None
     """If it was cut off: the nodes that the world was waiting for."""
@@ -136,7 +138,7 @@ def observe(
         program=world.program,
         service_programs=world.service_programs,
         commands=noted_commands(world.system),
-        why_not_silent=world.why_not_silent,
+        not_honoured=_limits_of_faults(world),
         is_cut_off=is_cut_off,
         wait=wait,
         overdue=_overdue_work(world) if is_cut_off else "",
@@ -144,6 +146,11 @@ def observe(
         if is_up and not scenario.simulated
         else {},
     )
+
+
+def _limits_of_faults(world: SystemWorld) -> list[str]:
+    had_bad_links = any(isinstance(one, Fault) and one.action == "degrade" for one in world.trace())
+    return [*filter(None, [world.why_not_silent]), *(REPORTED_GAPS if had_bad_links else ())]
 
 
 def _overdue_work(world: SystemWorld) -> str:

@@ -18,6 +18,7 @@ _UNDOES: Final = {
     "add": ("remove",),
 }
 """An action -> how the names of the faults begin that it ends."""
+_LASTING_MARKS: Final = ("damage", "kill-process")
 
 
 class Span(NamedTuple):
@@ -64,7 +65,9 @@ def undisturbed(
             faults.see(event)
             if event.at_ns >= since_ns and faults.names() != before:
                 return ()
-    return faults.healthy_majority(members) if faults.names() else (*members, *elsewhere)
+    marked = faults.forget_brief_faults()
+    healthy = faults.healthy_majority(members) if faults.names() else (*members, *elsewhere)
+    return tuple(node for node in healthy if node not in marked)
 
 
 class _InForce:
@@ -79,6 +82,12 @@ class _InForce:
 
     def names(self) -> set[object]:
         return {*self.down, *self._paused, *self._cut, *self._others}
+
+    def forget_brief_faults(self) -> set[str]:
+        """Forget those that no event ends. Return the nodes on which they have left a mark."""
+        marked = {node for node, name in self._others if name in _LASTING_MARKS}
+        self._undo("", (*_LASTING_MARKS, "hold", "disk-keep"))
+        return marked
 
     def see(self, event: Event) -> None:
         if isinstance(event, Started):
