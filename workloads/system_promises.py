@@ -48,7 +48,7 @@ PROMISES: Final[Mapping[str, Promises]] = {
     "register": {"linearizable": partial(Linearizability, "register"), "durable": DurableRegisters},
     "set": {
         "linearizable": partial(SetFull, linearizable=True),
-        "durable": partial(SetFull, linearizable=False),
+        "durable": partial(SetFull, linearizable=False, only_acknowledged=True),
     },
     "watch": {
         "every-event": partial(Watch, compactions="asked"),

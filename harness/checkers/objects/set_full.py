@@ -28,16 +28,28 @@ from harness.checkers.traits import Tick, Traits
 from harness.history.paired import NEVER, Paired, failed_words, paired, shown
 from harness.history.values import frozen, frozen_all, thawed
 
+_NEVER_ACKNOWLEDGED = "read and then lost, never acknowledged"
+
 
 class _Element:
     """The state of one element; `present` and `absent` are the last reads with and without it."""
 
-    __slots__ = ("absent", "add", "failed", "known", "known_ns", "present", "refused")
+    __slots__ = (
+        "absent",
+        "add",
+        "failed",
+        "is_acknowledged",
+        "known",
+        "known_ns",
+        "present",
+        "refused",
+    )
 
     def __init__(self, add: Paired) -> None:
         self.add = add
         self.refused = not add.possible
         self.failed = None if add.possible else add
+        self.is_acknowledged = False
         self.known = NEVER
         self.known_ns = -1
         self.present: Paired | None = None
@@ -85,6 +97,7 @@ class _Elements:
             element.add_again(add)
             if add.ok:
                 self.acknowledged += 1
+                element.is_acknowledged = True
                 element.know(add)
         reads = [
             (operation, frozen_all(operation.result or []))
@@ -149,8 +162,9 @@ class SetFull:
         is_about_crashes=True,
     )
 
-    def __init__(self, *, linearizable: bool = True) -> None:
-        self._linearizable = linearizable
+    def __init__(self, *, linearizable: bool = True, only_acknowledged: bool = False) -> None:
+        """With `only_acknowledged`, an add that has timed out may be read and then lost."""
+        self._linearizable, self._only_acknowledged = linearizable, only_acknowledged
 
     def check(self, run: Run) -> Verdict:
         """Return the verdict.
@@ -166,6 +180,8 @@ class SetFull:
         lost = [element for element in elements if element.missed and not element.stable]
         if run.is_cut_off and not self._linearizable:  # its last read may only be stale
             lost = []
+        acknowledged = [element for element in lost if element.is_acknowledged]
+        lost = acknowledged if self._only_acknowledged else lost
         facts = {
             "elements_attempted": len(elements),
             "elements_acknowledged": states.acknowledged,
@@ -183,6 +199,8 @@ class SetFull:
         # All were missed by the same last read, so their times do not tell which was lost first.
         lost.sort(key=lambda element: element.present.called if element.present else element.known)
         evidence = [self._lost(element) for element in lost]
+        if not acknowledged:  # to accept this must not hide the loss of an acknowledged element
+            evidence = [{**found, "signed_message": _NEVER_ACKNOWLEDGED} for found in evidence]
         evidence += [
             self._finding("duplicated", f"a read contains {thawed(key)!r} twice", thawed(key), read)
             for key, read in states.duplicated.items()
