@@ -142,7 +142,7 @@ def _run(request: Request) -> int:
         stored = open_run(Path(main.run)).read_results() if main.run else {}
         of_job = {"valid": valid, "runs": summaries, "comparison": compare(summaries)}
         print_json({**stored, **main, **of_job})
-    if any("failed" in summary for summary in summaries):
+    if valid is not False and any("failed" in summary for summary in summaries):
         return Exit.INTERNAL
     return exit_for(valid, interrupted=any(summary.interrupted for summary in summaries))
 

@@ -89,6 +89,7 @@ def last_verdict(text):
         (["fails", "proves too little"], 1, "invalid"),
         (["proves too little", "passes"], 2, "unknown"),
         (["passes", does_not_start], 255, "unknown"),
+        (["fails", does_not_start], 1, "invalid"),
         (["passes", is_interrupted], 130, "unknown"),
         (["passes", "passes so far"], 130, "unknown"),
         (["fails", is_interrupted], 130, "invalid"),
