@@ -30,7 +30,8 @@ from commands.campaign.run.executor import Processes  # noqa: E402
 from commands.campaign.subjects.catalogue import subject_of  # noqa: E402
 from commands.campaign.systems.lives.recorded_run import RecordedRun  # noqa: E402
 from commands.campaign.systems.lives.resumed_run import tried_state  # noqa: E402
-from commands.campaign.systems.lives.survey import StateOrder, Survey  # noqa: E402
+from commands.campaign.systems.lives.states import StateOrder  # noqa: E402
+from commands.campaign.systems.lives.survey import Survey  # noqa: E402
 from commands.campaign.systems.observation import OF_REAL_RUNS  # noqa: E402
 from commands.campaign.systems.resolved_run import resolve  # noqa: E402
 from harness.scenario import Scenario  # noqa: E402
@@ -47,8 +48,8 @@ def busy_s() -> float:
 
 def judged(order: StateOrder) -> object:
     """Try a state as a search does."""
-    with tried_state(order) as (shown, _):
-        return shown
+    with tried_state(order) as (record, _):
+        return record
 
 
 def bare(order: StateOrder) -> None:
@@ -112,10 +113,10 @@ def main() -> None:
         while len(costs_s[bare]) < given.states and (order := survey.next_order()):
             for way, costs in costs_s.items():
                 before_s = busy_s()
-                [shown] = executor.map(way, [order])
-                if not order.is_control:  # that one pays for the start of the executor
+                [record] = executor.map(way, [order])
+                if order.goals:  # the control pays for the start of the executor
                     costs.append(busy_s() - before_s)
-            survey.learn(order, shown)
+            survey.learn(record)
     for way, costs in costs_s.items():
         print(f"{way.__name__:8}mean {fmean(costs):.2f} CPU s, median {median(costs):.2f} CPU s")
     print(f"ratio of the means: {fmean(costs_s[judged]) / fmean(costs_s[bare]):.2f}")

@@ -31,6 +31,7 @@ _OF_RUNS = (
     "tests/unit/harness/test_shrinking.py",
 )
 _OF_SEARCHES = (
+    "tests/unit/harness/test_judge.py",
     "tests/unit/harness/test_search_verdict.py",
     "tests/unit/systems/test_search_of_systems.py",
     "tests/property/harness/test_search_loop.py",
@@ -45,8 +46,10 @@ MODULES = {
     "harness/checkers/signature.py": _OF_RUNS,
     "harness/checkers/run/joint.py": (*_OF_RUNS, "tests/unit/systems/test_shared_data.py"),
     "harness/records/failure_cause.py": _OF_RUNS,
-    "commands/campaign/search/verdict.py": _OF_SEARCHES,
-    "commands/campaign/search/run_record.py": _OF_SEARCHES,
+    "commands/campaign/judge/verdict.py": _OF_SEARCHES,
+    "commands/campaign/judge/run_record.py": _OF_SEARCHES,
+    "commands/campaign/judge/second_tries.py": _OF_SEARCHES,
+    "commands/campaign/search/attempt_result.py": _OF_SEARCHES,
     "commands/campaign/search/reruns.py": _OF_SEARCHES,
 }
 """Module -> its nearest tests."""

@@ -15,6 +15,9 @@ RECEIVING: Final = "receiving a snapshot"
 """The same, in entries that earlier releases have stored."""
 RUNNING: Final = "running "
 """The phases of a node. This one is followed by the name of a maintenance operation."""
+AFTER_FIRST_START: Final = "power loss after the first start"
+TRANSFER: Final = "snapshot transfer"
+"""The two faults that a verdict speaks of."""
 BUSY, IDLE = "busy", "idle"
 CHILDREN_MAX: Final = 8
 TOP_FOLDER: Final = "."
@@ -60,6 +63,11 @@ def fault_and_place(words: str) -> tuple[str, Place | None]:
 def place_from(words: str) -> Place | None:
     """Return the place that is written as `words`."""
     return fault_and_place(f"fault {words}")[1]
+
+
+def is_in_install(place: Place | None) -> bool:
+    """Return whether `place` is a step in the install of a snapshot."""
+    return isinstance(place, FilePlace) and place.phase in (RECEIVING, INSTALLING)
 
 
 def target_name(service: str, role: str = "") -> str:

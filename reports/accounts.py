@@ -6,7 +6,6 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from cluster.worlds.errors import SETUP_TIMED_OUT
 from harness.records.cause_groups import signature_of
 from reports.wording import counted
 
@@ -19,6 +18,7 @@ _WHY: Final = {
     "cut off": "cut off by the end of the search, with no violation until then",
     "unchecked": "cut off by the end of the search, with no time to check the history",
     "crash state": "{outcome}: a crash state with a new cause",
+    "control": "{outcome}: the rebuilt state of a crash that the nodes have survived: {what}",
 }
 _FAULTS: Final = {
     "power": "power loss",
@@ -52,9 +52,11 @@ def group_phrase(group: Mapping[str, Any]) -> str:
     """Say what became of a group of runs that were set aside."""
     checker = signature_of(group).checker if group["cause"] else ""
     what = group["what"].partition("\n")[0]
+    if group["why"] == "crash state" and group["outcome"] == "unknown":
+        return f"a crash state that proved nothing: {what}"
     if group["why"] == "cut off" and what:
         return f"cut off by the end of the search while work was overdue: {what}"
-    if group["why"] == "replaced" and what.startswith(SETUP_TIMED_OUT):
+    if group["why"] == "replaced" and what and not checker:
         return f"tried again, since {what}"
     return _WHY[group["why"]].format(outcome=group["outcome"], checker=checker, what=what)
 

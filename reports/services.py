@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.node_names import OWN, by_service
-from harness.checkers.run.episode_facts import AFTER_FIRST_START
 from harness.checkers.run.unused_disks import TRUSTED_FILES, some_files
+from harness.list_entries import AFTER_FIRST_START
 from harness.run_result import RunResult
 from reports.wording import version_phrase
 

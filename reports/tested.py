@@ -91,8 +91,10 @@ def states_phrase(search: Summary) -> str:
         f"in {counted(counts.states, 'state')} of {counted(counts.recordings, 'recording')}"
     )
     others = {
+        "kinds on earlier nights": counts.kinds_tried_earlier,
         "failed": counts.failed,
         "with an accepted cause": counts.accepted,
+        "with a cause of the recording": counts.inherited,
         "proved nothing": counts.unknown,
         "cut off": counts.cut_off,
         "more to record": counts.recordings_missing,
@@ -101,11 +103,13 @@ def states_phrase(search: Summary) -> str:
 
 
 def gap_phrases(search: Summary) -> list[str]:
-    """Return the gaps of a search or run, the most important first."""
+    """Return the gaps of a search or run. Goals that it cannot have come before those that only
+    need more time.
+    """
     table = table_of(search, search)
-    untried = _phrase_of(table, "not yet", "in part")
-    missed = _phrase_of(table, "no effect")
-    return [*filter(None, [_phrase_of(table, "never completed"), untried, missed]), *table.gaps]
+    states = (["never completed"], ["no effect"], ["not yet", "in part"])
+    of_list = [_phrase_of(table, *headings) for headings in states]
+    return [*dict.fromkeys(filter(None, [*counts_of(search).gaps, *of_list, *table.gaps]))]
 
 
 def _phrase_of(table: Table, *headings: str) -> str:

@@ -51,6 +51,8 @@ class RunSignals(msgspec.Struct):
     """Whether the ending has waited in vain for work."""
     differing_replicas: set[str] = set()
     """The nodes of each comparison that has waited in vain, so that the next one need not wait."""
+    first_states: dict[str, int] = {}
+    """The digest of what each node held before the load, or else at its first comparison."""
     gap_ns: int = 0
     """The time between operations while a step hurries the clients; otherwise 0."""
     backlogs: list[Backlog] = []

@@ -21,11 +21,11 @@ import click
 import msgspec
 import numpy as np
 
+from commands.cli.headline import headline
 from commands.cli.parameter_types import unknown_name
 from harness.check.models import CONVENTIONS, JUDGES, Judge
 from harness.check.operations import ANY_INITIAL
 from harness.check.request import Question
-from harness.checkers.checker import verdict_word
 from harness.checkers.transactions.lattice import MODELS, anomalies_by_name, forbidden_by
 from harness.checkers.transactions.models import ALIASES, INSTEAD
 from harness.errors import RunFailed, UserMistake
@@ -225,7 +225,7 @@ def print_check(results: Mapping[str, Any]) -> None:
     """Print the verdict, time, facts and first findings of one file."""
     results = CheckResult.of(results)
     size = f"{results.operations:,} operations ({results.format}) in {results.wall_s:.2f} s"
-    lines = [f"{verdict_word(results.valid).upper()}  {results.file}: {results.words}, {size}"]
+    lines = [headline(results.valid, results.file, results.words, size)]
     lines += [f"  {_describe_fact(fact, value)}" for fact, value in results.facts.items()]
     lines += [f"  note: {note}" for note in results.notes]
     if results.torn:

@@ -6,7 +6,7 @@ import shlex
 from typing import Final
 
 from cluster.command_name import CALLED
-from harness.checkers.checker import verdict_word
+from commands.cli.headline import headline
 from harness.records.crash_causes import NO_RECOVERY, CrashCause, Exploration
 from reports.crash_page import cause_remarks, exploration_headline, tried_phrase
 
@@ -16,7 +16,7 @@ _CALLERS_SHOWN: Final = 2
 
 def exploration_lines(found: Exploration) -> list[str]:
     """Return the verdict, the causes, and what was tried."""
-    lines = [f"{verdict_word(found.valid).upper()}  {found.name}: {exploration_headline(found)}"]
+    lines = [headline(found.valid, found.name, exploration_headline(found))]
     failing = [cause for cause in found.causes if not cause.accepted]
     for cause in failing[:_CAUSES_SHOWN]:
         lines += cause_lines(cause, "check", prepared="prepare" in found.steps)

@@ -19,7 +19,6 @@ from cluster.systems.services import services_of
 from cluster.systems.system import System
 from cluster.worlds.disks.mounted.power_disk import NameRule
 from cluster.worlds.world import DiskCrash, DiskOperation
-from commands.campaign.explore.cluster_crashes import explore_cluster
 from commands.campaign.explore.operation_crashes import Bounds, OperationCrashes, explore_system
 from commands.campaign.explore.single_node import WRITES
 from commands.campaign.project.systems import load_system, name_of, with_options
@@ -29,16 +28,19 @@ from commands.campaign.run.progress import Progress
 from commands.campaign.run.store_check import check_store
 from commands.campaign.run.timestamps import start_time_now
 from commands.campaign.run.world_errors import world_errors
+from commands.campaign.search.file_crashes import FileCrashes
+from commands.campaign.search.many_seeds import search
+from commands.campaign.search.runner import Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.known_client import client_class
 from commands.campaign.systems.options import NAME_RULE
 from commands.cli.crash_causes import cause_lines
 from commands.cli.exit_codes import exit_for
+from commands.cli.headline import headline
 from commands.cli.output import print_result
-from commands.cli.progress import progress
-from harness.checkers.checker import verdict_word
+from commands.cli.progress import progress, ticking
 from harness.checkers.run.unused_disks import SYNCFS
-from harness.errors import UserMistake
+from harness.errors import RunFailed, UserMistake
 from harness.records.crash_causes import Exploration
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store, folder_name, open_run
@@ -144,9 +146,7 @@ def explore_running_cluster(
     json: bool,
     quiet: bool,
 ) -> int:
-    """Explore a running cluster of the system `name`, see
-    `commands.campaign.explore.cluster_crashes`.
-    """
+    """Explore a running cluster of the system `name`, see `FileCrashes`."""
     kind = explorable_cluster(name, at)
     system = name_of(kind)
     scenario = Scenario(
@@ -161,18 +161,26 @@ def explore_running_cluster(
     subject_of(name).check(scenario)
     check_store(store)
     ensure_isolation()
-    with progress("crashing", 0, quiet=quiet) as bar:
-        found = explore_cluster(
-            scenario,
-            Store(store),
-            start_time_now(),
-            restart=restart,
-            power=power,
-            crashes_max=crashes_max,
-            budget_s=budget_s or CLUSTER_BUDGET_S,
-            progress=_counting(bar),
+    budget_s = budget_s or CLUSTER_BUDGET_S
+    planner = FileCrashes(scenario, budget_s, restart=restart, power=power, most=crashes_max)
+    runner = Runner(Store(store), start_time_now())
+    with progress("crashing", 0, quiet=quiet, unit="run") as bar, ticking(bar, budget_s) as count:
+        searched = search(
+            planner.scenario,
+            seeds=None,
+            budget_s=budget_s,
+            jobs=0,
+            stop_at_first=False,
+            progress=lambda done, failed: count(done, counted(failed, "finding") if failed else ""),
+            keep=runner.store_again,
+            runner=runner,
+            planner=planner,
         )
-    found = msgspec.structs.replace(found, zeros=zeros)
+    if searched.not_started and searched.valid is not False:
+        raise RunFailed(searched.not_started.what)
+    found = planner.result(searched)
+    if searched.valid_example:
+        runner.remove(searched.valid_example[0].run)
     for one in found.findings:
         write_report(open_run(Path(one.folder)))
     phase = f"a node that {'starts again' if restart else 'serves'} in a running cluster"
@@ -182,7 +190,7 @@ def explore_running_cluster(
         folder = found.findings[0].folder
         lines += [f"  report:    {folder}/report.html", f"  reproduce: {CALLED} replay {folder}"]
     _print(found, system, lines, json=json, quiet=quiet)
-    return exit_for(found.valid)
+    return exit_for(found.valid, interrupted=searched.interrupted)
 
 
 def explorable_cluster(name: str, at: str | None) -> type[System]:
@@ -252,10 +260,7 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
         wrong = f"{failing} of them with findings"
     how = "power lost" if power else "killed"
     lines = [
-        (
-            f"{verdict_word(found.valid).upper()}  {name}: "
-            f"{how} at {found.struck} points of {phase}, {wrong}"
-        ),
+        headline(found.valid, name, f"{how} at {found.struck} points of {phase}", wrong),
         f"  without crashes: {operations}",
     ]
     if found.no_rename_in_s:

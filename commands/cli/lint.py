@@ -11,10 +11,10 @@ import click
 from commands.campaign.run.world_errors import world_errors
 from commands.cli.client_watch import watch_client
 from commands.cli.exit_codes import exit_for
+from commands.cli.headline import headline
 from commands.cli.help_page import Command
 from commands.cli.options import key_value_option, output_options
 from commands.cli.progress import progress
-from harness.checkers.checker import verdict_word
 
 if TYPE_CHECKING:
     from commands.campaign.systems.lint_verdicts import MethodLint
@@ -58,9 +58,7 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
         found, unchecked, failure = _lint(under_test, folder.path, promises)
     valid = _verdict(found)
     lost, took_s = sum(one.lost for one in found), time.monotonic() - started_s
-    lines = [
-        f"{verdict_word(valid).upper()}  client of {name}: {lost} lost replies, {took_s:.0f} s"
-    ]
+    lines = [headline(valid, f"client of {name}", f"{lost} lost replies", f"{took_s:.0f} s")]
     lines += [f"    {failure}"] if failure else _lines(found, unchecked)
     methods = {
         one.method: {

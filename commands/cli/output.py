@@ -25,6 +25,7 @@ from commands.cli.accepted_lines import (
     allowed_lines,
     how_to_accept,
 )
+from commands.cli.headline import headline
 from commands.cli.terminal import unguarded
 from commands.cli.tested_lines import MAIN_LINES, PASS_LINES, gap_lines, with_fewer_ticks
 from commands.cli.wrapping import wrapped
@@ -286,8 +287,7 @@ def print_job_verdict(summaries: Sequence[Summary], places: Sequence[str], page:
         where = f"stopped early; passed only with {', then '.join(places[: len(summaries)])}"
     elif job.valid is not True:
         where = ", then ".join(f"{part.place} {_PART_ENDS[part.valid]}" for part in job.parts)
-    verdict = verdict_word(job.valid).upper()
-    lines = [f"{verdict}  {runs[0].workload}: {where}{_accepted_phrase(runs)}"]
+    lines = [headline(job.valid, runs[0].workload, where + _accepted_phrase(runs))]
     lines += [f"  {line}" for line in guarantee_table(job_guarantees(summaries, places))]
     lines += wrapped("  rollback:  ", rollbacks_phrase(runs))
     if job.valid is not True:
@@ -516,16 +516,16 @@ def _accepted_phrase(summaries: Iterable[Summary]) -> str:
 
 
 def _headline(summary: Summary) -> str:
-    verdict = verdict_word(summary.valid).upper()
     where = f"{summary.workload} on {summary.get('system') or summary.world}"
     accepted = _accepted_phrase([summary])
     if not summary.is_search:
-        return f"{verdict}  {where}, seed {summary.seed}{accepted}"
+        return headline(summary.valid, f"{where}, seed {summary.seed}{accepted}")
     failed, seeds = len(summary.seeds_not_valid), summary.seeds
     unknown = summary.seeds_unknown
     result = "all valid" if summary.valid is True else "each valid on its own"
-    if summary.crash_state and summary.valid is False:
-        result = f"a crash state of seed {summary.seed} fails"
+    if summary.crash_state:
+        ends = "fails" if summary.valid is False else "has no verdict"
+        result = f"a crash state of seed {summary.seed} {ends}"
     if failed:
         result = f"{failed} not valid"
         if unknown:
@@ -534,7 +534,6 @@ def _headline(summary: Summary) -> str:
             result = f"{invalid}{proved_nothing}"
         if summary.valid is not True:
             where += f", seed {summary.seed}"
-    interrupted = "; interrupted" if summary.interrupted else ""
+    result += accepted + ("; interrupted" if summary.interrupted else "")
     amount = f"{counted(seeds, 'seed')} in {summary.wall_s:.1f} s"
-    thin = " but thin" if summary.thin else ""
-    return f"{verdict}{thin}  {where}: {amount}, {result}{accepted}{interrupted}"
+    return headline(summary.valid, where, amount, result, is_thin=bool(summary.thin))

@@ -50,29 +50,20 @@ class StateCounts(msgspec.Struct, kw_only=True):
     """So many more are needed for each value of the system's draws."""
     kinds: int = 0
     kinds_tried: int = 0
+    kinds_tried_earlier: int = 0
+    """Those among them that have had a loss only on an earlier night."""
     states: int = 0
     power_losses: int = 0
     failed: int = 0
     accepted: int = 0
+    inherited: int = 0
+    """These have only causes that their recording had already."""
     unknown: int = 0
     cut_off: int = 0
     """These were under way at the end, and are not among the `states`."""
     seconds: float = 0.0
     """Their share of the search's time."""
     gaps: list[str] = []
-
-    @property
-    def is_thin(self) -> bool:
-        """Whether more time would bring further kinds."""
-        return self.kinds_tried < self.kinds or self.recordings_missing > 0
-
-    @property
-    def share_done(self) -> float:
-        """The part of the work that is done, if each recording brings as many new kinds."""
-        if not self.kinds_tried:
-            return 0.0
-        recorded = self.recordings / (self.recordings + self.recordings_missing)
-        return recorded * self.kinds_tried / self.kinds
 
 
 def crash_of(results: RunResult) -> ClusterCrash | None:

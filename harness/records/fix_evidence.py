@@ -1,7 +1,7 @@
 """Whether a run that has passed speaks for its program. Pure.
 
-Nights ask this before they call a cause fixed, and `bisect` before it calls a commit good. A run
-also passes if the faults of the cause never struck, or if nothing evaluated the rule that it broke.
+The judge asks this before a night calls a cause fixed, or `bisect` a commit good. A run also
+passes if the faults of the cause never struck, or if nothing evaluated the rule that it broke.
 """
 
 from __future__ import annotations
@@ -18,7 +18,14 @@ from harness.checkers.stored_traits import stored_traits
 from harness.records.cluster_states import STAGES_PASSED, crash_of
 from harness.run_result import RunResult
 
-Lack = Literal["its rule was not evaluated", "its faults did not strike"]
+Lack = Literal[
+    "it did not pass with its data read back",
+    "an accepted cause may hide it",
+    "its rule was not evaluated",
+    "its faults did not strike",
+]
+UNPROVEN: Final = "it did not pass with its data read back"
+MAY_BE_HIDDEN: Final = "an accepted cause may hide it"
 NO_RULE: Final = "its rule was not evaluated"
 NO_FAULTS: Final = "its faults did not strike"
 _FIRST_FACT: Final = re.compile(r"\{(\w+)")

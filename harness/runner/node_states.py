@@ -7,8 +7,16 @@ from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol, cast, runtime_checkable
 
 from cluster.requests import BAD_REPLY, Reply
+from cluster.worlds.run_signals import signals_of
 from cluster.worlds.world import World
-from harness.checkers.run.node_agreement import NEVER_AT_REST, WITHOUT_INSTALL, differences
+from harness.checkers.run.node_agreement import (
+    DIGEST,
+    NEVER_AT_REST,
+    UNCHANGED,
+    WITHOUT_INSTALL,
+    differences,
+    digest_of,
+)
 from harness.checkers.run.rejoin import broken_at
 from harness.checkers.run.replica_outlook import AFTERWARDS, complaints
 from harness.generator import SECOND_NS
@@ -79,8 +87,17 @@ def comparison(replies: Mapping[str, Reply]) -> dict[str, Any]:
     """
     silent = {node: one.message for node, one in replies.items() if one.status != "ok"}
     told = {node: one.value for node, one in replies.items() if node not in silent}
-    found = differences({node: state for node, state in told.items() if state is not None})
-    return {**found, "silent": silent}
+    states = {node: state for node, state in told.items() if state is not None}
+    return {**differences(states), "silent": silent, DIGEST: digest_of(states)}
+
+
+async def note_first_states(world: World, stores: Iterable[Sequence[str]]) -> None:
+    """Before the load, ask one node of each store, to tell later whether the writes have shown."""
+    for nodes in stores:
+        with connected(world, nodes[:1]) as connections:
+            found = comparison(await _states(connections, AFTERWARDS_NS))
+        if found["held"]:
+            signals_of(world).first_states |= dict.fromkeys(nodes, found[DIGEST])
 
 
 def keep_changing(before: Mapping[str, Any], now: Mapping[str, Any]) -> bool:
@@ -103,8 +120,11 @@ async def observations(
     if not isinstance(world, Replicas) or found.get(NEVER_AT_REST):
         return {}
     if not found["differing"]:
+        first = signals_of(world).first_states
+        before = [first.setdefault(node, found[DIGEST]) for node in found["held"]]
+        unchanged = {UNCHANGED: True} if found[DIGEST] in before else {}
         nodes = world.restarted_without_install([*connections])
-        return {} if nodes is None else {WITHOUT_INSTALL: nodes}
+        return unchanged if nodes is None else {**unchanged, WITHOUT_INSTALL: nodes}
     afterwards = await _afterwards(world, connections, may_write=may_write)
     logs = {node: world.newest_log(node) for node in connections}
     return {AFTERWARDS: {**afterwards, "complaints": complaints(logs)}}

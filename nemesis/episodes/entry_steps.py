@@ -1,13 +1,13 @@
-"""The episode of each entry on the list of faults (`nemesis.episodes.everyday`). Pure.
+"""The steps of which the faults on the list (`nemesis.episodes.listed_faults`) are made. Pure.
 
-It ends when the system has done its earlier work, so that the next entry cannot cure what this one
-has left stuck.
+An episode ends when the system has done its earlier work, so that the next entry cannot cure what
+this one has left stuck.
 """
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from math import ceil
 from typing import Any, Final
@@ -24,8 +24,7 @@ from harness.list_entries import (
     ChildPlace,
     FilePlace,
 )
-from nemesis.episodes import everyday
-from nemesis.episodes.everyday import Entry, Fault
+from nemesis.episodes.everyday import Entry
 from nemesis.episodes.message_turns import KINDS_MAX
 from nemesis.episodes.program_schedule import (
     LINK_DELAY_MS,
@@ -35,9 +34,10 @@ from nemesis.episodes.program_schedule import (
     with_writes_max,
 )
 from nemesis.episodes.schedule import Steps
-from nemesis.episodes.steps import EIO, EIO_ONCE, EPISODE, FULL
+from nemesis.episodes.steps import EIO, EIO_ONCE, EPISODE, FIRST_POWER, FULL
 from nemesis.targets import shuffled
 
+AT_MESSAGE: Final = "crash-at-next-message"
 MESSAGE_CRASHES: Final = 6
 """An episode crashes a service at so many kinds of message. The other kinds get a seed of their
 own, so that they keep no other entry waiting.
@@ -60,7 +60,7 @@ MISSED_OPERATIONS: Final = 600
 CLOCK_AHEAD_MS, CLOCK_NOTICED_MS = 3_600_000, 1500
 
 
-class _EntryAuthor(ProgramAuthor):
+class EntryAuthor(ProgramAuthor):
     """Writes the episode of one entry. Its fault hits the target's role, or else `node`.
 
     An entry that `is_repeat` has been tried before, so it varies what it otherwise does one way.
@@ -71,59 +71,39 @@ class _EntryAuthor(ProgramAuthor):
     ) -> None:
         super().__init__(entry.target.scope, random)
         self._entry, self._is_repeat = entry, is_repeat
-        self._victim = "all" if entry.target.is_dependency else entry.target.role or node
-        self._operations = max(2, round(BURST_S * rate_hz))
+        self.victim = "all" if entry.target.is_dependency else entry.target.role or node
+        self.operations = max(2, round(BURST_S * rate_hz))
         is_replicated = bool(entry.target.role) or not self.scope.among_services
         self._has_majorities = (
             is_replicated and self.scope.fails_over and self.scope.starts_in_parts
         )
 
-    def steps(self) -> Steps:
-        fault, place = self._entry.fault, self._entry.place
-        if isinstance(place, FilePlace) and fault != everyday.LARGE_STATE:
-            at_place = {"fail-disk": self._error_at, "cut": self._cut_transfer}
-            return at_place.get(fault.verb, self._crash_at)(place)
-        openings: dict[Fault, Callable[[], Steps]] = {
-            everyday.BURST: lambda: [f"burst {2 * self._operations}"],
-            everyday.MAINTENANCE: lambda: maintenance_steps("all", self.scope.maintenance),
-            everyday.MISSED_WRITES: self._missed_writes,
-            everyday.WRONG_CLOCK: self.wrong_clocks,
-            everyday.FIRST_POWER_LOSS: lambda: [f"{fault.verb} all"],
-            everyday.OLD_DISK: lambda: [f"roll-back {self._victim}"],
-            everyday.REPLAY: self._replays,
-            everyday.SNAPSHOT_TRANSFER: self._transfer,
-            everyday.LARGE_STATE: self._transfer,
-            everyday.CLOCK_WAS_AHEAD: self._clock_was_ahead,
-            everyday.MINORITY_IS_DOWN: self._minority_down,
-            everyday.MEMBER_IS_OUT: self._members_out,
-        }
-        if fault in openings:
-            return [*openings[fault](), "await-work"]
-        if fault == everyday.IDLE_RESTARTS:
-            return self._idle_restarts()
-        return self._at_messages() if fault.verb == everyday.AT_MESSAGE else self._busy_and_idle()
+    @property
+    def _place(self) -> FilePlace:
+        assert isinstance(self._entry.place, FilePlace)
+        return self._entry.place
 
-    def _at_messages(self) -> Steps:
+    def at_messages(self) -> Steps:
+        """Each crash is at a further kind of message."""
         if self._is_repeat:
-            return [*self.between_messages(), "await-work"]
-        verb = self._entry.fault.verb
-        crashes = [f"{verb} all kill {self.seed()}" for _ in range(MESSAGE_CRASHES)]
+            return self.between_messages()
+        crashes = [f"{AT_MESSAGE} all kill {self.seed()}" for _ in range(MESSAGE_CRASHES)]
         restart = ["restore all", "await-writes 1"]
-        return [*(step for crash in crashes for step in (crash, *restart)), "await-work"]
+        return [step for crash in crashes for step in (crash, *restart)]
 
-    def _busy_and_idle(self) -> Steps:
-        entry, verb = self._entry, self._entry.fault.verb
-        fault = [f"{verb} {self._victim}"]
+    def busy_and_idle(self, verb: str) -> Steps:
+        """The fault `verb` strikes while the service is at work, or has none."""
+        entry = self._entry
+        fault = [f"{verb} {self.victim}"]
         if isinstance(entry.place, ChildPlace):
-            fault = [f"{verb} {self._victim} {entry.place.number}"]
+            fault = [f"{verb} {self.victim} {entry.place.number}"]
         elif verb == "kill-process":
             fault = [f"{verb} {entry.target.role or 'all'} {self.seed()}"]
-        is_power_loss = entry.fault == everyday.POWER_LOSS
-        if outage_ms := POWER_OFF_MS if is_power_loss else round(1000 * entry.outage_s):
+        if outage_ms := POWER_OFF_MS if verb == "power" else round(1000 * entry.outage_s):
             fault.append(f"sleep {outage_ms}")
         # A server is busy during the burst, and work in the background only a moment later.
         is_in_burst = entry.target.has_clients and self.pick(True, False)
-        busy = [f"burst {self._operations}", *([] if is_in_burst else ["await-busy"])]
+        busy = [f"burst {self.operations}", *([] if is_in_burst else ["await-busy"])]
         idle = ["hold-writes", f"sleep {IDLE_MS}"]
         if isinstance(entry.place, ChildPlace):
             moments = [busy] * entry.fault.turns if entry.place.moment == BUSY else [idle]
@@ -134,7 +114,7 @@ class _EntryAuthor(ProgramAuthor):
             moments = [usual] * entry.fault.turns + self.pick([], [], [other])
         return [step for moment in moments for step in (*moment, *fault, "await-work")]
 
-    def _idle_restarts(self) -> Steps:
+    def idle_restarts(self) -> Steps:
         """The second start has only what the first one has left. A clean stop could store what a
         recovery has lost, so each way to end has its own pair.
         """
@@ -146,18 +126,18 @@ class _EntryAuthor(ProgramAuthor):
             steps += [f"sleep {between_ms}", *restart, "await-work"]
         return steps
 
-    def _missed_writes(self) -> Steps:
+    def missed_writes(self) -> Steps:
         """The node misses so much that it may need a snapshot."""
-        steps = [f"{self.verb('cut') or 'pause'} {self._victim}", *self.failover()]
+        steps = [f"{self.verb('cut') or 'pause'} {self.victim}", *self.failover()]
         names = self.scope.maintenance[:MAINTENANCE_MAX]
         return [*steps, "await-writes 1000", *maintenance_steps("others", names)]
 
-    def _replays(self) -> Steps:
+    def replays(self) -> Steps:
         """A snapshot comes first if the system can be asked for one. So the entries after it are
         applied but in no snapshot, and nothing overwrites what their replay does.
         """
         snapshot = maintenance_steps("all", self.scope.maintenance)
-        return [*snapshot, "await-writes 20", "hold-writes", *self._restarts(self._victim)]
+        return [*snapshot, "await-writes 20", "hold-writes", *self._restarts(self.victim)]
 
     def _restarts(self, role: str) -> Steps:
         """The second start has only what the first one has left. A node may replay only once it
@@ -171,39 +151,39 @@ class _EntryAuthor(ProgramAuthor):
         """A node misses many writes, and the others drop them from their logs: in their
         maintenance, and by a restart, which ends what they have kept in memory.
         """
-        steps = [f"cut {self._victim}", *self.failover(), f"burst {MISSED_OPERATIONS}"]
+        steps = [f"cut {self.victim}", *self.failover(), f"burst {MISSED_OPERATIONS}"]
         steps += [*maintenance_steps("others", self.scope.maintenance), "await-writes 20"]
         if "kill" in self.scope.verbs and self.scope.starts_in_parts:
             steps += ["kill others", "restore latest", "await-writes 5"]
         return steps
 
-    def _transfer(self) -> Steps:
+    def transfer(self) -> Steps:
         """Writes are held, so the install is all that the node does. Then it replays."""
         steps = [*self._needing_snapshot(), "hold-writes", "restore touched"]
         steps += ["await-install touched"]
         return [*steps, *self._restarts("touched")] if "kill" in self.scope.verbs else steps
 
-    def _cut_transfer(self, place: FilePlace) -> Steps:
+    def cut_transfer(self) -> Steps:
         """Links and disk are slow, so the partition comes before the last chunk or the answer."""
         steps = [*self._needing_snapshot(), f"slow-motion {LINK_DELAY_MS}"]
         steps += [f"slow-disk touched {SYNC_DELAY_MS}"] if "slow-disk" in self.scope.verbs else []
-        steps += ["restore touched", f"await-file touched {_pattern(place)}", "cut touched"]
+        steps += ["restore touched", f"await-file touched {_pattern(self._place)}", "cut touched"]
         return [*steps, f"sleep {round(1000 * self._entry.outage_s)}", "await-work"]
 
-    def _clock_was_ahead(self) -> Steps:
+    def clock_was_ahead(self) -> Steps:
         """Few writes get the wrong time, right after a snapshot. So only the log knows of it."""
         snapshot = maintenance_steps("all", self.scope.maintenance)
         ahead = ["hold-writes", f"jump-clock all {CLOCK_AHEAD_MS}", f"sleep {CLOCK_NOTICED_MS}"]
         right = ["hold-writes", "kill all", "jump-clock all 0"]
         return [*snapshot, *ahead, "await-writes 20", *right, "await-calm", "await-writes 50"]
 
-    def _minority_down(self) -> Steps:
+    def minority_down(self) -> Steps:
         """The node that restarts is needed for the majority, and cannot reach all its peers."""
         role = self.pick("follower", "leader") if self._is_repeat else "follower"
         restart = [f"kill {role}", "restore latest", "await-majority"]
         return ["kill minority", "await-majority", *restart]
 
-    def _members_out(self) -> Steps:
+    def members_out(self) -> Steps:
         """Each node is replaced in turn, so in the end none has the members of its first start."""
         restart = ["await-writes 5", "kill others", "restore latest", "await-writes 5"]
         turns = [[f"remove {node}", *self.failover(), *restart] for node in self.scope.nodes]
@@ -216,10 +196,10 @@ class _EntryAuthor(ProgramAuthor):
         if self._entry.is_in_install:
             return self._needing_snapshot()
         if place.phase == CATCHING_UP:
-            return self._missed_writes()
+            return self.missed_writes()
         how = "stop" if place.phase == STARTING_CLEANLY else how
         held = [] if self._entry.target.is_worker else ["hold-writes"]
-        return [f"burst {BACKLOG}", f"{how} {self._victim}", *held]
+        return [f"burst {BACKLOG}", f"{how} {self.victim}", *held]
 
     def _wait_ms(self, place: FilePlace) -> int:
         if self._entry.is_in_install:
@@ -237,11 +217,12 @@ class _EntryAuthor(ProgramAuthor):
         """
         steps = [*(self.minority_out() if self._has_majorities else []), f"burst {BACKLOG}", fault]
         if place.phase.startswith(RUNNING):
-            return [*steps, *maintenance_steps(self._victim, [place.phase.removeprefix(RUNNING)])]
-        return [*steps, f"burst {2 * self._operations}"]
+            return [*steps, *maintenance_steps(self.victim, [place.phase.removeprefix(RUNNING)])]
+        return [*steps, f"burst {2 * self.operations}"]
 
-    def _crash_at(self, place: FilePlace) -> Steps:
-        how = self._entry.fault.verb
+    def crash_at_place(self, how: str) -> Steps:
+        """The node comes to the place of its entry, and gets a ``kill`` or loses its ``power``."""
+        place = self._place
         # For a kill, the state after one operation is that before the next; but no file shows a
         # sync, and the moment before it is the last one at which it may have been promised.
         when, number = "before" if (how, place.operation) == ("kill", "fsync") else "after", 1
@@ -253,15 +234,15 @@ class _EntryAuthor(ProgramAuthor):
             steps = self._absence(place, how)
             steps += [f"arm-disk touched {step}", "restore touched", "await-ready touched", wait]
             return [*steps, *self._shown(), "await-work"]
-        steps = [*self._under_load(place, f"arm-disk {self._victim} {step}"), wait]
+        steps = [*self._under_load(place, f"arm-disk {self.victim} {step}"), wait]
         return [*steps, *(self.with_those_out() if self._has_majorities else []), "await-work"]
 
-    def _error_at(self, place: FilePlace) -> Steps:
+    def error_at_place(self, *, is_full: bool) -> Steps:
         """A program may ignore an error, or try again; and a full disk may have room again before
         the crash that shows what was lost.
         """
+        place = self._place
         files, wait = _pattern(place), f"await-error {self._wait_ms(place)}"
-        is_full = self._entry.fault == everyday.FULL_DISK
         crash = f"{'kill' if is_full else 'power'} latest"
         error = FULL if is_full else self.pick(EIO_ONCE, *[EIO] * self._is_repeat)
         if self._entry.needs_absence:
@@ -272,7 +253,7 @@ class _EntryAuthor(ProgramAuthor):
         ways: list[Steps] = [[], ["heal-disk latest"]] if is_full else [[]]
         steps = []
         for healing in [self.pick(*ways)] if self._has_majorities else ways:
-            steps += self._under_load(place, f"fail-disk {self._victim} {error} {files}")
+            steps += self._under_load(place, f"fail-disk {self.victim} {error} {files}")
             steps += [wait, *healing, f"burst {BACKLOG}", crash]
             steps += [*(self.with_those_out() if self._has_majorities else []), "await-work"]
         return steps
@@ -294,7 +275,8 @@ def draw_entry(
     entry: Entry, node: str, rate_hz: float, random: RandomSource, *, is_repeat: bool = False
 ) -> Steps:
     """Return the steps of `entry`. A fault of an own service hits `node`, and its peers go on."""
-    steps = _EntryAuthor(entry, node, rate_hz, random, is_repeat=is_repeat).steps()
+    steps = entry.fault.steps(EntryAuthor(entry, node, rate_hz, random, is_repeat=is_repeat))
+    steps = steps if steps[-1] == "await-work" else [*steps, "await-work"]
     return [with_writes_max(step, entry.target.scope.writes_max) for step in steps]
 
 
@@ -316,13 +298,10 @@ def everyday_episodes(
 
     def draw(entry: Entry, context: Context) -> dict[str, Any]:
         order = shuffled(context, entry.target.scope.nodes)
-        value = {
-            ENTRY: entry.name,
-            "steps": draw_entry(entry, order[0], rate_hz, context.random, is_repeat=is_repeat),
-            "order": order,
-            # Its step is never skipped, or another power loss would take the files unannounced.
-            "end_ns": 0 if entry.fault == everyday.FIRST_POWER_LOSS else entry.target.scope.end_ns,
-        }
+        steps = draw_entry(entry, order[0], rate_hz, context.random, is_repeat=is_repeat)
+        # This step is never skipped, or another power loss would take the files unannounced.
+        end_ns = 0 if steps[0].startswith(FIRST_POWER) else entry.target.scope.end_ns
+        value = {ENTRY: entry.name, "steps": steps, "order": order, "end_ns": end_ns}
         return {"f": EPISODE, "value": value}
 
     return nemesis([once(partial(draw, one)) for one in entries for _ in range(rounds(one))])

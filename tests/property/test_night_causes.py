@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from commands.campaign.judge.run_record import RunRecord
 from commands.campaign.nightly.observer import causes_in
-from commands.campaign.search.run_record import RunRecord
 from harness.checkers.acceptance import Sighting
 from harness.records.confidence import clean_runs_needed
 from harness.records.night_causes import Memory, after_night

@@ -30,7 +30,9 @@ def command(*words, **how):
     return subprocess.run(words, capture_output=True, text=True, check=False, **how)
 
 
-def states_of(stage, store, *, system=DEFECTIVE, workload="append", loss="kill", **options):
+def states_of(
+    stage, store, *, system=DEFECTIVE, workload="append", loss="kill", accept=(), **options
+):
     """Record a life with little more than this stage, and try the states of that."""
     subject = subject_of(system)
     size = subject.usual_size("local")
@@ -38,7 +40,7 @@ def states_of(stage, store, *, system=DEFECTIVE, workload="append", loss="kill",
     life = subject.searching.lives(given, [workload]).scenario(0, seed=1)
     faults = [one for one in life.faults if one.value["stage"] in (UNDER_LOAD, CRASH_OF_ALL, stage)]
     drawn = replace(life.drawn, states=StateAim(stage=stage, loss=loss))
-    scenario = dump_scenario(replace(life, faults=faults, drawn=drawn))
+    scenario = dump_scenario(replace(life, faults=faults, drawn=drawn, accept=[*accept]))
     return reprise.run(scenario=scenario, store=store)
 
 
@@ -198,3 +200,56 @@ def test_nothing_is_left_of_states_that_are_interrupted(tmp_path, number):
     assert not processes_with(mark)
     assert not [*temporary.glob("reprise-state-*")]
     assert str(tmp_path) not in Path("/proc/self/mountinfo").read_text()
+
+
+@pytest.mark.long("variants")
+def test_states_that_end_in_an_exception_make_an_exploration_unknown_and_keep_a_run(tmp_path):
+    """Its traceback names the hook."""
+    system = subclass(
+        tmp_path,
+        "def prepare(self, node):",
+        "    self.key = object()",
+        "def environment(self, node):",
+        "    return {'KEY': str(self.key)}",
+    )
+    words = ["explore", "--system", system, "--phase", "life", "--store", tmp_path / "store"]
+
+    done = command(*words, "--json")
+
+    found = json.loads(done.stdout.splitlines()[-1])
+    assert done.returncode == 2, done.stdout + done.stderr
+    assert "ended in an error" in found["evidence"][0]["what"]
+    assert "in environment" in Path(found["run"], "error.txt").read_text()
+
+
+@pytest.mark.long("variants")
+def test_a_reproducer_whose_states_all_have_an_accepted_cause_is_no_evidence(tmp_path):
+    """It has their sighting, and not the tick of a stage that has passed."""
+    system = subclass(
+        tmp_path,
+        "def prepare(self, node):",
+        "    self.is_recorded = object()",
+        "def command(self, node):",
+        "    said = 'true' if hasattr(self, 'is_recorded') else 'echo panic: rebuilt'",
+        "    return ['sh', '-c', f'{said}; exec \"$@\"', 'sh', *super().command(node)]",
+    )
+    accept = ["log: no-unexpected-failure (panic: rebuilt)"]
+
+    result = states_of(UNDER_LOAD, tmp_path / "store", system=system, accept=accept)
+
+    assert result.valid == "unknown"
+    assert STAGES_PASSED not in result.data["facts"]
+    assert "panic: rebuilt" in result.data["accepted"][0]["cause"]
+
+
+@pytest.mark.long("proofs")
+def test_states_that_wait_for_a_wrong_replica_at_the_end_keep_a_search_from_passing(tmp_path):
+    """Their recovery timeout is longer than the budget."""
+    options = ["-o", "defect=mark_before_snapshot", "-o", "recovery_timeout_s=300"]
+
+    done = command(*EXPLORE, "--budget", "100s", *options, "--store", tmp_path, "--json")
+
+    found = json.loads(done.stdout.splitlines()[-1])
+    assert done.returncode in (1, 2), done.stdout + done.stderr
+    assert found["crash_state"]
+    assert Path(found["run"], "nodes/n1/node.log").exists()

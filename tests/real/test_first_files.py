@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 import reprise
-from harness.checkers.run.episode_facts import AFTER_FIRST_START, FIRST_FILES_LOST
+from harness.checkers.run.episode_facts import FIRST_FILES_LOST
+from harness.list_entries import AFTER_FIRST_START
 from harness.store import RunFolder
 from reports.services import limit_phrases
 

@@ -23,6 +23,9 @@ from cluster.systems.secrets_around import kept_variables
 from cluster.worlds.hosts.namespaces.opened_files import SWITCH
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.bisect.rules import Runs, is_rate_measured, mark_of, similar_cause
+from commands.campaign.judge.goals import Fix, Goals
+from commands.campaign.judge.run_record import record_of
+from commands.campaign.judge.verdict import judge
 from commands.campaign.project.copies import copy_in
 from commands.campaign.project.systems import load_system
 from commands.campaign.repeating.exact_repeats import likeliest_to_fail, results_of_reproducer
@@ -37,7 +40,6 @@ from commands.campaign.systems.repeats import Failure, Repeater
 from commands.campaign.systems.simulation import simulate_system
 from harness.errors import HarnessError, RunStuck
 from harness.records.failure_cause import Cause, causes_of, fails_for
-from harness.records.fix_evidence import missing_evidence
 from harness.records.project import Project
 from harness.run_result import RunResult
 from harness.scenario import Scenario
@@ -123,13 +125,13 @@ def count_run(runs: Runs, finished: Finished | None, request: Question, failed: 
     cause, results = request.cause, finished.results
     shown = [one.signature for one in causes_of(results)]
     runs.other_causes += [one for one in shown if one not in (cause.signature, *runs.other_causes)]
+    verdict = judge(
+        Goals(fix=Fix(cause, failed, bool(finished.scenario.faults))), [record_of(results)]
+    )
     if fails_for(cause, results, finished.history):
         runs.hits += 1
-    elif results.valid == "unknown":
-        runs.unknown += 1
-    elif results.valid:
-        is_exact = bool(finished.scenario.faults)
-        runs.add_pass(missing_evidence(cause, failed, results, has_exact_faults=is_exact))
+    elif verdict.valid is not False:
+        runs.add(verdict.lack)
     else:
         runs.masked += 1
         distinct = [*request.distinct, *(one.signature for one in causes_of(failed))]

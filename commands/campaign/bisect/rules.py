@@ -13,7 +13,7 @@ import msgspec
 
 from harness.records.confidence import CONFIDENCE, chance_of_missing, clean_runs_needed
 from harness.records.failure_cause import Cause
-from harness.records.fix_evidence import NO_FAULTS, NO_RULE, Lack
+from harness.records.fix_evidence import MAY_BE_HIDDEN, NO_FAULTS, NO_RULE, UNPROVEN, Lack
 from harness.records.shrunk import FailureRate
 
 Mark = Literal["good", "bad", "skip"]
@@ -69,8 +69,10 @@ class Runs(msgspec.Struct, kw_only=True):
         """The ratio of all runs to those that could have shown the cause."""
         return self.total / (self.hits + self.clean) if self.hits else 1.0
 
-    def add_pass(self, lack: Lack | None) -> None:
-        """Count a valid run, which is clean only if it lacks no evidence."""
+    def add(self, lack: Lack | None) -> None:
+        """Count a run that has not failed, which is clean only if it lacks no evidence."""
+        self.unknown += lack == UNPROVEN
+        self.masked += lack == MAY_BE_HIDDEN
         self.clean += lack is None
         self.with_fewer_faults += lack == NO_FAULTS
         self.without_rule += lack == NO_RULE

@@ -7,7 +7,6 @@
 `cause_stories`        pure: a cause in words, with the operations around it
 `program`              all of that for any program: ``explore --run``
 `operation_crashes`    for a `single_node` of a system
-`cluster_crashes`      for a running cluster of a system, by real crashes
 `disk_images`          for a node of the reference cluster, with its `promises`
 `crash_pairs`          all schedules of two crashes of the reference cluster
 =====================  =============================================================================

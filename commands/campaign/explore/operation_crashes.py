@@ -44,6 +44,9 @@ from commands.campaign.explore.causes import find_causes
 from commands.campaign.explore.checked_states import CheckedStates
 from commands.campaign.explore.single_node import Recorded, SingleNode
 from commands.campaign.explore.symptom import Symptom
+from commands.campaign.judge.goals import Goal, Goals
+from commands.campaign.judge.run_record import CRASH_STATE, RunRecord
+from commands.campaign.judge.verdict import judge
 from harness.checkers.checker import Valid
 from harness.records.crash_causes import CrashCause
 
@@ -225,21 +228,26 @@ class _Exploring:
         done = checked.tried.total()
         late = has_budget and not complete and done != bounds.crashes_max
         what = "single losses" if bounds.power else "kills"
-        unknown = [f"the budget ended before all {what} were tried"] if late else []
+        rest = Goal(what, CRASH_STATE, if_missing=f"the budget ended before all {what} were tried")
         found = self._findings(findings)
         causes = self._causes(findings.parent)
         done = checked.tried.total()  # reducing may have met further failures
         crashes = {crash for crash, _ in self._named.values() if not crash.after}
         counts = Counter(crash.operation for crash in crashes)
+        attempts = [
+            RunRecord(0, number >= len(checked.failures), "", {}, 0.0, state=CRASH_STATE)
+            for number in range(done)
+        ]
+        verdict = judge(Goals(wanted=[rest] if late else []), attempts)
         return OperationCrashes(
-            valid=False if found else "unknown" if unknown or not done else True,
+            valid=verdict.valid,
             operations={kind: counts[kind] for kind in KINDS},  # type: ignore[index]  # they are such
             crashes=done,
             struck=done,
             left_out=left_out,
             start_s=self._start_s,
             findings=found,
-            unknown=unknown,
+            unknown=[rest.if_missing] if late else [],
             tried=dict(checked.tried),
             causes=causes,
             zeros=disk.zeros,

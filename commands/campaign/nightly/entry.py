@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from commands.campaign.judge.run_record import RunRecord, record_of
 from commands.campaign.nightly.exploration import explore_entry
 from commands.campaign.nightly.list_progress import list_progress
 from commands.campaign.nightly.observer import Observer
@@ -25,13 +26,11 @@ from commands.campaign.project.extensions import reload
 from commands.campaign.run.places import Say, ignore
 from commands.campaign.run.process_note import inherited_note, writing_note
 from commands.campaign.run.timestamps import start_time_now
-from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.choices import turns
 from commands.campaign.search.dask_pool import LOCAL
 from commands.campaign.search.job import run_seeds
 from commands.campaign.search.many_seeds import SearchState
 from commands.campaign.search.planner import SearchMode
-from commands.campaign.search.run_record import RunRecord, result_of
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare, run_seed
 from commands.campaign.systems.supported_workloads import Probe
@@ -155,7 +154,7 @@ def _run_scenario(
     prepare(scenario, output.say)
     if step.kind == "run":
         summary = run_seed(scenario, Store(store), start_time_now())
-        observer.add_own_run(result_of(Attempt(0, scenario), summary, summary.run).record)
+        observer.add_own_run(record_of(summary, summary.run))
         return summary
     workloads = (
         _all_workloads(step, scenario, Store(store), output.say) if step.all_workloads else ()

@@ -1,4 +1,4 @@
-"""Where the search of a night goes on with its list of faults."""
+"""Where the search of a night goes on with its goals."""
 
 from __future__ import annotations
 
@@ -46,5 +46,5 @@ def _read(file: Path) -> Progress:
         return {}
     except msgspec.MsgspecError as error:
         raise UserMistake(
-            f"{file} is damaged: {error}; remove it, and the list of faults begins anew"
+            f"{file} is damaged: {error}; remove it, and the faults and crash states begin anew"
         ) from None

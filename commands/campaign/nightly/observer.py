@@ -15,16 +15,18 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from commands.campaign.judge.goals import Fix, Goals
+from commands.campaign.judge.run_record import COUNTED, RunRecord
+from commands.campaign.judge.verdict import judge
 from commands.campaign.nightly.contents import Gatherer, PlanBuild
 from commands.campaign.run.places import prepared_image_ids
-from commands.campaign.search.run_record import COUNTED, TRIAL, RunRecord
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.run.crash_facts import struck_kinds
 from harness.checkers.signature import Cause
 from harness.code_version import environment, release
 from harness.errors import HarnessError
 from harness.records.cause_families import consequences_by_cause
-from harness.records.fix_evidence import Lack, missing_evidence
+from harness.records.fix_evidence import Lack
 from harness.records.night_causes import FAILING, KnownCause
 from harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
 from harness.records.night_memory import (
@@ -55,7 +57,7 @@ def causes_in(record: RunRecord, known: Sequence[KnownCause] = ()) -> list[SeenC
     A `known` cause that is still open is also seen where it follows from another. Otherwise it
     would count as fixed while an earlier finding hides it.
     """
-    if record.state == TRIAL:
+    if not record.speaks_of_program:
         return []
     hidden = [
         replace(seen_from(sign), accept_lines=cause.example.accept_lines)
@@ -76,18 +78,11 @@ def causes_in(record: RunRecord, known: Sequence[KnownCause] = ()) -> list[SeenC
     return [*causes, *hidden]
 
 
-def is_clean(record: RunRecord) -> bool:
-    """Return whether a run has passed after its faults had struck and its data was read back."""
-    return record.valid is True and record.is_complete
-
-
 def lack_of(
     record: RunRecord, cause: KnownCause, failed: RunResult, *, has_exact_faults: bool
 ) -> Lack | None:
-    """Return why a clean run says nothing about `cause`, see `missing_evidence`."""
-    checkers = {name: {"valid": True} for name in record.user_checkers}
-    passed = RunResult.of({"facts": record.facts, "checkers": checkers, "nodes": failed.nodes})
-    return missing_evidence(cause.example.cause, failed, passed, has_exact_faults=has_exact_faults)
+    """Return why a run says nothing about the fix of `cause`; None if it does."""
+    return judge(Goals(fix=Fix(cause.example.cause, failed, has_exact_faults)), [record]).lack
 
 
 def reproducer_of(cause: KnownCause, places: Sequence[Path]) -> RunFolder:
@@ -176,7 +171,7 @@ class Observer:
         if record.signs:
             self._signs.append(record.signs)
         if record.state == COUNTED:
-            clean = is_clean(record) and bool(struck_kinds(record.facts))
+            clean = not judge(Goals(), [record]).lack and bool(struck_kinds(record.facts))
             self._search = with_run(self._search, record.seed, is_hit=False, is_clean=clean)
             for cause, failed in self._failures if clean else ():
                 if lack_of(record, cause, failed, has_exact_faults=bool(self._scenario.faults)):

@@ -17,17 +17,16 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.rules import Rules
+from commands.campaign.judge.run_record import COUNTED, NOT_STARTED, RunRecord
 from commands.campaign.nightly.observer import (
     Observer,
     causes_in,
-    is_clean,
     lack_of,
     reproducer_of,
     with_run,
 )
 from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.run_record import COUNTED, NOT_STARTED, RunRecord
 from commands.campaign.search.runner import Order, Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare
@@ -145,12 +144,12 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             shown = causes_in(record, self.causes)
             may_hide = any(stands_for(cause.example, seen) for seen in shown)
             lack = lack_of(record, cause, failed, has_exact_faults=bool(repeatable.faults))
-            clean = is_clean(record) and not lack and not may_hide
+            clean = not (lack or may_hide)
             sample = with_run(sample, seed, is_hit=is_hit, is_clean=clean)
             self.observer.reproduced[cause.signature] = sample
             yield record
         if sample.runs and not (is_seen or sample.clean):
-            reason: str = lack or "a fault did not strike, or no data was read back"
+            reason: str = lack or "another cause may hide it"
             if record.causes:
                 reason = record.causes[0].words
             self.observer.problems[cause.signature] = f"{sample.runs} runs proved nothing: {reason}"

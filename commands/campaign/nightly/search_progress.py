@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from cluster.decoding import prepared
-from commands.campaign.search.run_record import RunRecord
+from commands.campaign.judge.run_record import RunRecord
 from harness.records.night_folder import whole_lines
 
 

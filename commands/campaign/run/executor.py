@@ -1,7 +1,7 @@
 """The executor, which runs the scenarios of searches and of shrinking: inline, in processes, or
 in a pool such as dask's.
 
-Its one promise is that every call that began has exactly one `Outcome`, whether it returned,
+Its one promise is that every call that began has exactly one `CallEnd`, whether it returned,
 raised, died with its worker or was stopped. Errors are returned and not raised, because raising
 one would drop the outcomes that arrived with it, and one of those may be a failure.
 """
@@ -42,7 +42,7 @@ Item = TypeVar("Item")
 Value = TypeVar("Value")
 
 
-class Outcome(NamedTuple):
+class CallEnd(NamedTuple):
     """How the call for `task` ended. The `error` of one that was stopped by force is OutOfTime.
     If its process is gone, the `note` says how far it had come.
     """
@@ -83,11 +83,11 @@ class Executor(ABC):
         """Begin `call`."""
 
     @abstractmethod
-    def wait(self) -> list[Outcome]:
+    def wait(self) -> list[CallEnd]:
         """Wait a moment, and return the outcomes of the calls that have ended."""
 
     @abstractmethod
-    def stop(self, wait_s: float) -> list[Outcome]:
+    def stop(self, wait_s: float) -> list[CallEnd]:
         """Ask all calls to end within `wait_s`, and return the outcomes of those that had begun."""
 
     def close(self) -> None:
@@ -99,7 +99,7 @@ class Executor(ABC):
         first error in that order. Closing the iterator stops the remaining calls.
         """
         waiting, number = enumerate(items), 0
-        ended: dict[int, Outcome] = {}
+        ended: dict[int, CallEnd] = {}
         try:
             while True:
                 while self.has_room() and (entry := next(waiting, None)):
@@ -122,14 +122,14 @@ class Inline(Executor):
     def start(self, task: Any, call: Callable[[], Any]) -> None:
         self.running[call] = task
 
-    def wait(self) -> list[Outcome]:
+    def wait(self) -> list[CallEnd]:
         call, task = self.running.popitem()
         try:
-            return [Outcome(task, call())]
+            return [CallEnd(task, call())]
         except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - the caller handles it
-            return [Outcome(task, error=error)]
+            return [CallEnd(task, error=error)]
 
-    def stop(self, wait_s: float) -> list[Outcome]:
+    def stop(self, wait_s: float) -> list[CallEnd]:
         self.running.clear()
         return []
 
@@ -180,13 +180,13 @@ class Processes(Executor):
         self.running[self._idle.popleft()] = task
         self._cpu_samples.clear()  # they do not show the load of this call
 
-    def wait(self, timeout_s: float = POLL_S) -> list[Outcome]:
+    def wait(self, timeout_s: float = POLL_S) -> list[CallEnd]:
         if not self.jobs:
             self._cpu_samples.append(_cpu_sample())
         ready = wait_for_pipes([worker.connection for worker in self.running], timeout_s)
         return [self._receive(worker) for worker in [*self.running] if worker.connection in ready]
 
-    def stop(self, wait_s: float) -> list[Outcome]:
+    def stop(self, wait_s: float) -> list[CallEnd]:
         self._stop_flag.value = True
         outcomes, end_s = [], time.monotonic() + wait_s
         while self.running and (left_s := end_s - time.monotonic()) > 0:
@@ -202,7 +202,7 @@ class Processes(Executor):
         while self._notes:
             self._notes.pop().close()
 
-    def _receive(self, worker: WorkerProcess) -> Outcome:
+    def _receive(self, worker: WorkerProcess) -> CallEnd:
         value, error = worker.receive()
         if isinstance(error, WorkerDied):
             return self._kill(worker, error)
@@ -210,16 +210,16 @@ class Processes(Executor):
             self._idle.append(worker)
         else:
             self._end(worker)
-        return Outcome(self.running.pop(worker), value, error)
+        return CallEnd(self.running.pop(worker), value, error)
 
     def _end(self, worker: WorkerProcess) -> None:
         worker.kill()
         worker.note.close()
 
-    def _kill(self, worker: WorkerProcess, error: Exception) -> Outcome:
+    def _kill(self, worker: WorkerProcess, error: Exception) -> CallEnd:
         worker.kill()
         self._notes.append(worker.note)
-        return Outcome(self.running.pop(worker), error=error, note=worker.note)
+        return CallEnd(self.running.pop(worker), error=error, note=worker.note)
 
 
 def _cpu_sample() -> str:
@@ -237,15 +237,15 @@ def idle_share(before: str, after: str) -> float:
 class _Pool(Executor):
     """Keeps its tasks by their futures."""
 
-    def wait(self, timeout_s: float = POLL_S) -> list[Outcome]:
+    def wait(self, timeout_s: float = POLL_S) -> list[CallEnd]:
         done = futures.wait(self.running, timeout_s, futures.FIRST_COMPLETED).done
         return [self._outcome(future) for future in [*self.running] if future in done]
 
-    def _outcome(self, future: futures.Future[Any]) -> Outcome:
+    def _outcome(self, future: futures.Future[Any]) -> CallEnd:
         task, error = self.running.pop(future), future.exception()
         if isinstance(error, futures.BrokenExecutor):
             error = WorkerDied("a worker process died")
-        return Outcome(task, future.result() if error is None else None, error)
+        return CallEnd(task, future.result() if error is None else None, error)
 
 
 class Threads(_Pool):
@@ -261,7 +261,7 @@ class Threads(_Pool):
     def start(self, task: Any, call: Callable[[], Any]) -> None:
         self.running[self._pool.submit(call)] = task
 
-    def stop(self, wait_s: float) -> list[Outcome]:
+    def stop(self, wait_s: float) -> list[CallEnd]:
         self._stop_flag.value = True
         futures.wait(self.running)  # a thread cannot be killed
         self._stop_flag.value = False
@@ -298,18 +298,18 @@ class Remote(_Pool):
     def start(self, task: Any, call: Callable[[], Any]) -> None:
         self.running[self._workers.submit(call)] = task
 
-    def wait(self, timeout_s: float = POLL_S) -> list[Outcome]:
+    def wait(self, timeout_s: float = POLL_S) -> list[CallEnd]:
         self.jobs = max(1, self._workers.jobs)
         return super().wait(timeout_s)
 
-    def stop(self, wait_s: float) -> list[Outcome]:
+    def stop(self, wait_s: float) -> list[CallEnd]:
         # These workers cannot be asked to stop, so only a call whose own time is up ends.
         futures.wait(self.running, wait_s)
         outcomes = self.wait(0)
         self._workers.shutdown(wait=False, cancel_futures=True)
         begun = [*self.running.values()][: self.jobs]
         self.running.clear()
-        return [*outcomes, *(Outcome(task, error=OutOfTime()) for task in begun)]
+        return [*outcomes, *(CallEnd(task, error=OutOfTime()) for task in begun)]
 
 
 def executor_for(

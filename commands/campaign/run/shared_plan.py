@@ -13,7 +13,7 @@ import msgspec
 
 from cluster.worlds.run_signals import RunSignals
 from harness.checkers.composition import compose_checkers
-from harness.checkers.run.episode_facts import EpisodeFacts
+from harness.checkers.run.entry_effects import EpisodeFacts
 from harness.checkers.run.exact_faults import ExactFaults
 from harness.checkers.run.named_faults import NamedFaults
 from harness.checkers.run.wall_clocks import WallClocks
@@ -38,6 +38,7 @@ from nemesis.catalogue import (
     needs_of_fault,
 )
 from nemesis.disk_crash import REJOIN
+from nemesis.episodes.listed_faults import effect_of
 from nemesis.episodes.schedule import EPISODES
 from nemesis.episodes.steps import EPISODE
 from nemesis.exact import ExactSteps
@@ -221,7 +222,7 @@ def make_test(
                 *workload.checkers,
                 *([exact_faults_checker] if scenario.faults else ()),
                 *([NamedFaults(strikes)] if strikes else ()),
-                *([EpisodeFacts()] if faults.outlasts else ()),
+                *([EpisodeFacts(effect_of)] if faults.outlasts else ()),
                 *([clocks] if "realtime" in faults.needs else ()),
             ],
             # Shrinking adds and drops these, which must not rename the checker of a user.

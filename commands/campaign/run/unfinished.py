@@ -1,4 +1,4 @@
-"""Store a run that was cut off and could not judge itself: it is unknown, and says why."""
+"""Store a run that could not judge itself: it is unknown, and says why."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from commands.campaign.run.cutting_off import budget_for_a_run, cut_words
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.storing import store_finished
-from harness.checkers.checker import Run
+from harness.checkers.checker import Checker, Run
 from harness.checkers.run.cut_off import Unfinished, pending_operations
 from harness.errors import HarnessError
 from harness.run_result import Summary
@@ -33,6 +33,13 @@ def store_unfinished(
     """
     spent = "; ".join(filter(None, [times, _waiting_for(folder)]))
     what = cut_words(spent, is_first=is_first, budget=budget_for_a_run(took_s))
+    return store_finished(without_verdict(scenario, folder, Unfinished(what)), folder)
+
+
+def without_verdict(
+    scenario: Scenario, folder: RunFolder, *checkers: Checker, error: str = ""
+) -> Finished:
+    """Mask what a run has left in `folder`, and return it as unknown: by `checkers`, or `error`."""
     is_named = is_file(scenario.system) or scenario.system in registered_systems()
     kind = load_system_of(scenario) if is_named else None
     secrets = secrets_of_system(kind)
@@ -40,8 +47,9 @@ def store_unfinished(
     system = name_of(kind) if kind else ""
     nodes = own_nodes(kind, scenario.nodes) if kind else node_names(scenario.nodes)
     run = Run(nodes=nodes, history=[], trace=[], options={}, final_state={})
+    facts = {"harness_errors": 1} if error else {}
     found = results(
-        judge([Unfinished(what)], run, stimuli={}, harness_facts={}),
+        judge(checkers, run, stimuli={}, harness_facts=facts, harness_error=error),
         format=FORMAT,
         name=folder.test_name,
         workload=scenario.workload,
@@ -53,8 +61,7 @@ def store_unfinished(
         **({"system": system} if system else {}),
     )
     used = Used(deployment=deployment_in(kind), secrets=secrets)
-    finished = Finished(scenario=scenario, results=found, history=[], trace=[], draws={}, used=used)
-    return store_finished(finished, folder)
+    return Finished(scenario=scenario, results=found, history=[], trace=[], draws={}, used=used)
 
 
 def _waiting_for(folder: RunFolder) -> str:

@@ -1,7 +1,7 @@
 """Account for every run that a search began. Pure.
 
 Each seed has one run that gives it its verdict. The other runs are counted in groups, by their
-state and their causes.
+state and their causes. Crash states have counts of their own, and are here only if they are kept.
 """
 
 from __future__ import annotations
@@ -12,18 +12,19 @@ from typing import Any, Final
 
 import msgspec
 
-from commands.campaign.search.run_record import (
+from commands.campaign.judge.run_record import (
+    CONTROL,
+    CRASH_STATE,
     CUT_OFF,
     LATE,
     NOT_STARTED,
+    OF_RECORDINGS,
     TRIAL,
     UNCHECKED,
     RunRecord,
-    State,
 )
 from harness.checkers.acceptance import Sighting
 from harness.checkers.checker import verdict_word
-from harness.checkers.run import cut_off
 from harness.checkers.signature import Cause
 from harness.records.cause_groups import Group, group_of_one, merged, with_entries
 
@@ -36,7 +37,7 @@ class RunGroup(msgspec.Struct, frozen=True):
     seed and the folder of the first that was kept, and what it says.
     """
 
-    why: State
+    why: str
     outcome: str
     cause: str
     runs: int
@@ -54,6 +55,7 @@ def outcome_of(record: RunRecord) -> str:
 
 def accounts_of(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> dict[str, Any]:
     """Return the fields of a `harness.run_result.Summary` that account for these runs."""
+    others = [one for one in others if one.run or one.kind not in OF_RECORDINGS]
     counts = Counter(map(outcome_of, [*seeds, *others]))
     return {
         "runs": {"begun": counts.total(), **{outcome: counts[outcome] for outcome in OUTCOMES}},
@@ -67,7 +69,8 @@ def causes_in(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> list[G
     of_seeds = _by_cause(seeds)
     known = {group.signature for group in of_seeds}
     # A late run adds to no count, which would then depend on the number of workers.
-    late = _by_cause(record for record in others if record.is_finding)
+    findings = [one for one in others if one.is_finding and one.speaks_of_program]
+    late = _by_cause(sorted(findings, key=lambda one: not one.run))
     groups = [*of_seeds, *(group for group in late if group.signature not in known)]
     return with_entries(groups, _sightings([*seeds, *others], accepted=False))
 
@@ -75,7 +78,7 @@ def causes_in(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> list[G
 def violations_of(records: Iterable[RunRecord]) -> list[dict[str, Any]]:
     """Return `harness.run_result.Summary.violations`."""
     found: dict[tuple[Cause, str, bool], dict[str, Any]] = {}
-    counted = (one for one in records if one.state not in (LATE, TRIAL))
+    counted = (one for one in records if one.state != LATE and one.speaks_of_program)
     for record in sorted(counted, key=lambda one: not one.run):
         for sign in record.signs:
             violation = {
@@ -119,7 +122,8 @@ def _by_cause(records: Iterable[RunRecord]) -> list[Group]:
 def group_of(record: RunRecord) -> tuple[str | Cause, ...]:
     """Return what runs besides the seeds must share to be one group."""
     what = record.what if record.state in (TRIAL, CUT_OFF) else ""
-    return record.state, outcome_of(record), what, *record.causes
+    is_control = (record.kind, record.state) == (CONTROL, CRASH_STATE)
+    return CONTROL if is_control else record.state, outcome_of(record), what, *record.causes
 
 
 def _groups(records: Iterable[RunRecord]) -> list[RunGroup]:
@@ -128,20 +132,10 @@ def _groups(records: Iterable[RunRecord]) -> list[RunGroup]:
     for record in records:
         groups.setdefault(group_of(record), []).append(record)
     found = []
-    for runs in groups.values():
+    for (why, *_), runs in groups.items():
         one = next((record for record in runs if record.run), runs[0])
         outcome, cause = outcome_of(one), next(iter(one.causes), None)
         found.append(
-            RunGroup(one.state, outcome, one.cause, len(runs), one.seed, one.run, one.what, cause)
+            RunGroup(str(why), outcome, one.cause, len(runs), one.seed, one.run, one.what, cause)
         )
     return found
-
-
-def is_stuck(record: RunRecord, others: Iterable[RunRecord]) -> bool:
-    """Return whether a run had waited too long when it was cut off. One that was still in its first
-    start is compared with the slowest start of the `others`.
-    """
-    if not record.waited_s:
-        return False
-    start_s = record.first_start_s or max((one.first_start_s for one in others), default=0.0)
-    return bool(start_s) and cut_off.is_stuck(record.waited_s, start_s)

@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Literal
 
 import msgspec
 
+from commands.campaign.judge.run_record import RECORDING, SEED, TRIAL, How, Kind
 from commands.campaign.run.outcome import Finished
 from commands.campaign.seeds.seed_plan import plan_second_run
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.interface import Subject
+from commands.campaign.systems.lives.states import StateOrder
 from harness.scenario import Scenario
-
-How = Literal["fresh", "again", "altered"]
-"""How a search chose an attempt."""
 
 
 class Attempt(msgspec.Struct, frozen=True):
@@ -33,6 +31,16 @@ class Attempt(msgspec.Struct, frozen=True):
     may_be_longer: bool = False
     is_second_try: bool = False
     is_recorded: bool = False
+    state: StateOrder | None = None
+    """The crash state from which it begins."""
+    goals: tuple[str, ...] = ()
+
+    @property
+    def kind(self) -> Kind:
+        """What it is for."""
+        if self.state:
+            return self.state.kind
+        return TRIAL if self.is_trial else RECORDING if self.is_recorded else SEED
 
     @property
     def is_trial(self) -> bool:

@@ -11,8 +11,9 @@ from typing import Any, Final
 import msgspec
 
 from cluster.worlds.tape import Stream
-from commands.campaign.search.fact_sums import sum_facts
-from commands.campaign.search.run_record import RunRecord
+from commands.campaign.judge.fact_sums import sum_facts
+from commands.campaign.judge.goals import turn_by_age
+from commands.campaign.judge.run_record import RunRecord
 from harness.checkers.run.episode_facts import (
     ENTRIES_BEGUN,
     ENTRIES_DONE,
@@ -21,10 +22,11 @@ from harness.checkers.run.episode_facts import (
     ENTRIES_VOID,
     MESSAGES_TRIED,
     PLACES,
-    TRANSFER,
 )
-from harness.list_entries import fault_and_place, target_and_fault
-from nemesis.episodes.everyday import Seen, is_after_first_start, is_at_messages
+from harness.list_entries import TRANSFER, fault_and_place, target_and_fault
+from nemesis.episodes.entry_steps import AT_MESSAGE
+from nemesis.episodes.everyday import Seen
+from nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of
 
 TRIES_MAX: Final = 5
 """An entry that is never completed must not keep the search from all other faults."""
@@ -36,6 +38,8 @@ _KNOWN_SHARE: Final = 2 / 3
 """A repeatable seed knows the results of this share of the listed seeds before it. The share is
 fixed so that ``--jobs`` changes nothing, and below 1 so that seeds can run in parallel.
 """
+AGES: Final = "nights since the last try"
+"""The part of `Progress` with the `Ages` of all kinds of goal."""
 _TRIES: Final = "tries"
 _TURNS: Final = "turns of the draws"
 _OF_JUDGED_RUNS: Final = (
@@ -90,11 +94,16 @@ class Checklist:
         self._list_with, self._every, self._is_repeatable = list_with, every, is_repeatable
         self._earlier = earlier or {}
         self._progress = deepcopy({**self._earlier})
+        # The memory of an earlier release has no ages.
+        done = self._earlier.get(ENTRIES_DONE, ())
+        tried = [one for one in done if _state(one, self._earlier) == "tried"]
+        self.earlier_ages = dict.fromkeys(tried, 1) | self._progress.pop(AGES, {})
         self._turns: dict[int, _Turn] = {}
         """The seeds whose results do not count yet, by their number."""
         self._numbers: list[int] = []
-        self._failed: list[str] = []
-        """The entries of the runs that were invalid."""
+        self.failed: list[str] = []
+        """The entries of the runs that were invalid. A fix must meet them again."""
+        self._is_hurried = False
         self._next_number = first
         self._has_entries = bool(list_with({}))
         self.is_repeating = False
@@ -102,7 +111,8 @@ class Checklist:
 
     def due(self, number: int, draw: Stream) -> Costs | None:
         """Return the entries that the seed `number` may take; None if it must wait for results."""
-        if not self._has_entries or number < self._next_number:
+        is_urgent = self._is_hurried and not self.earlier_ages.keys() >= self._open().keys()
+        if not self._has_entries or (number < self._next_number and not is_urgent):
             return {}
         if not self._take_results(self._numbers[: int(_KNOWN_SHARE * len(self._numbers))]):
             return None
@@ -117,7 +127,13 @@ class Checklist:
         if found:
             return found
         costs = self._entries(self._progress)
-        return _shuffled({one: costs[one] for one in costs if not is_after_first_start(one)}, draw)
+        return _shuffled(
+            {one: costs[one] for one in costs if fault_of(one) is not FIRST_POWER_LOSS}, draw
+        )
+
+    def hurry(self) -> None:
+        """Let each seed take entries, as long as some were never tried."""
+        self._is_hurried = True
 
     def hand_out(self, number: int, entries: Sequence[str]) -> dict[str, tuple[str, ...]]:
         """Give `entries` to a seed. Return the kinds of message that were tried, for each entry
@@ -140,7 +156,7 @@ class Checklist:
         """Take the `record` of a seed. What it has not completed, or not judged, is due again."""
         turn, facts = self._turns[number], record.facts
         if record.valid is False:
-            self._failed += facts.get(ENTRIES_BEGUN, ())
+            self.failed += facts.get(ENTRIES_BEGUN, ())
         names = (PLACES, *_OF_JUDGED_RUNS) if record.is_judged else (PLACES,)
         tries = dict.fromkeys([*turn.entries[:1], *facts.get(ENTRIES_BEGUN, ())], 1)
         turn.progress = {_TRIES: tries} | {name: facts[name] for name in names if name in facts}
@@ -175,19 +191,25 @@ class Checklist:
         return self._list_with(progress.get(PLACES, {}))
 
     def _open(self) -> Costs:
-        """Return the entries that wait for a seed, those first that were tried least."""
+        """Return the entries that wait for a seed, those first that were tried least lately."""
         taken = {one for turn in self._turns.values() for one in turn.entries}
         tries, costs = Counter(self._progress.get(_TRIES, {})), self._entries(self._progress)
         left = [one for one in costs if one not in taken and _may_come(one, self._progress)]
+        if not left:  # what earlier nights have done comes before what this one has
+            before = self._earlier.get(_TRIES, {})
+            old = [one for one in costs if one in self.earlier_ages and one not in taken]
+            left = [one for one in old if tries[one] == before.get(one, 0)]
         # Many entries are known only after a transfer, so its next try does not wait.
         left.sort(key=lambda entry: 0 if _is_transfer(entry) else tries[entry])
+        left.sort(key=lambda entry: turn_by_age(entry, self.earlier_ages))
         # This entry begins its seed. If it fails for an accepted cause, no other gets its turn.
-        alone = {one for one in left if tries[one] and is_after_first_start(one)}
+        alone = {one for one in left if tries[one] and fault_of(one) is FIRST_POWER_LOSS}
         return {one: inf if one in alone or self._fills_a_seed(one) else costs[one] for one in left}
 
     def _fills_a_seed(self, entry: str) -> bool:
         is_begun = entry in self._progress.get(MESSAGES_TRIED, ())
-        return is_begun or (self._goes_first and is_at_messages(entry))
+        fault = fault_of(entry)
+        return is_begun or (self._goes_first and fault is not None and AT_MESSAGE in fault.needs)
 
     def _all_progress(self) -> Progress:
         progress = deepcopy(self._progress)
@@ -195,32 +217,40 @@ class Checklist:
             sum_facts(progress, turn.progress or {})
         return progress
 
-    def own_entries(self) -> Costs:
-        """Return the list as all results show it, without what this search need not complete."""
+    def wanted(self) -> Costs:
+        """Return the list as all results show it, without what more time would not bring."""
         progress = self._all_progress()
         return {
             entry: cost_s
             for entry, cost_s in self._entries(progress).items()
-            if not _is_settled(entry, self._earlier) and _state(entry, progress) != "no effect"
+            if _state(entry, progress) != "no effect"
+            and _state(entry, self._earlier) != "nothing to strike"
         }
+
+    def tried_now(self) -> list[str]:
+        """Return the entries that have taken effect in this search."""
+        progress = self._all_progress()
+        done = progress.get(ENTRIES_DONE, {})
+        new = [one for one in done if done[one] > _count(self._earlier, ENTRIES_DONE, one)]
+        return [one for one in new if _state(one, progress) == "tried"]
 
     def table(self) -> dict[str, dict[str, str]]:
         """Return how far each entry has come, see `Summary.everyday`."""
         progress, table = self._all_progress(), dict[str, dict[str, str]]()
+        earlier = self.earlier_ages.keys() - self.tried_now()
         for entry in self._entries(progress):
             state = _state(entry, progress)
             target, fault = target_and_fault(entry)
-            is_earlier = state == "tried" == _state(entry, self._earlier)
+            is_earlier = entry in earlier and state in ("tried", "in part", "not yet")
             table.setdefault(target, {})[fault] = "tried earlier" if is_earlier else state
         return table
 
     def for_next_search(self) -> Progress:
-        """Return where the next search goes on. After the last entry it begins anew.
-
-        The entries of a run that has failed stay open, because a fix must meet them again.
+        """Return where the next search goes on. After the last entry it begins anew, so that the
+        places of an earlier build are forgotten.
         """
         progress = self._all_progress()
-        for entry in self._failed:
+        for entry in self.failed:
             progress.get(ENTRIES_DONE, {}).pop(entry, None)
         return progress if any(_may_come(one, progress) for one in self._entries(progress)) else {}
 
@@ -259,10 +289,10 @@ def _state(entry: str, progress: Progress) -> str:
 def _shuffled(costs: Costs, draw: Stream) -> Costs:
     """Return `costs` in a random order, in which a fault with many places comes no more often."""
 
-    def fault_of(entry: str) -> tuple[str, str]:
+    def without_place(entry: str) -> tuple[str, str]:
         target, fault = target_and_fault(entry)
         return target, fault_and_place(fault)[0]
 
-    places = Counter(map(fault_of, costs))
-    order = sorted(costs, key=lambda one: draw.fraction() * places[fault_of(one)])
+    places = Counter(map(without_place, costs))
+    order = sorted(costs, key=lambda one: draw.fraction() * places[without_place(one)])
     return {one: costs[one] for one in order}

@@ -9,7 +9,7 @@ from contextlib import closing
 from commands.campaign.run.executor import executor_for
 from commands.campaign.run.worker_process import end_with_parent
 from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.run_record import AttemptResult
+from commands.campaign.search.attempt_result import AttemptResult
 from commands.campaign.search.runner import Order, Runner
 
 

@@ -18,16 +18,16 @@ from typing import Any
 
 import msgspec
 
+from commands.campaign.judge.fact_sums import summed_facts
+from commands.campaign.judge.run_record import CUT_OFF
 from commands.campaign.run.cutting_off import cutting_off
 from commands.campaign.run.interrupts import deferring_interrupts, interruptible
 from commands.campaign.run.places import Say, ignore
 from commands.campaign.run.storing import with_cpu_parts
 from commands.campaign.search.accounts import accounts_of, violations_of
 from commands.campaign.search.dask_pool import LOCAL, dask_pool
-from commands.campaign.search.fact_sums import summed_facts
 from commands.campaign.search.many_seeds import NOTHING_YET, Search, SearchState, search
 from commands.campaign.search.planner import PLAIN, SearchMode
-from commands.campaign.search.run_record import CUT_OFF
 from commands.campaign.search.runner import Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.interface import Subject
@@ -198,7 +198,8 @@ def _run_to_show(found: Search, runner: Runner) -> RunFolder:
             # The line above may have removed it, if a night has continued this search.
             is_stored = example.run and RunFolder(Path(example.run)).results.exists()
             run = example.run if is_stored else runner.store_again(attempt)
-    return open_run(Path(run))
+    # A crash state whose worker has died has no run.
+    return open_run(Path(run or next(one.run for one in found.records if one.run)))
 
 
 def _summary(

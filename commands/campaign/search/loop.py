@@ -20,37 +20,24 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from commands.campaign.judge.run_record import COUNTED, ERROR, NOT_STARTED, UNCHECKED, RunRecord
+from commands.campaign.judge.second_tries import after_second_try
 from commands.campaign.project.systems import is_python_file
 from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.run.executor import STOP_S, Executor, Inline, Outcome
+from commands.campaign.run.executor import STOP_S, CallEnd, Executor, Inline
 from commands.campaign.run.interrupts import is_interrupted
 from commands.campaign.run.stages import CHECKERS
 from commands.campaign.run.worker_process import WorkerDied
 from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.attempt_result import AttemptResult, without_results
 from commands.campaign.search.budget import Budget, besides_load_s, left_for_load_s
 from commands.campaign.search.determinism_check import is_checked
 from commands.campaign.search.planner import Planner
 from commands.campaign.search.recorder import Recorder
-from commands.campaign.search.reruns import (
-    after_second_try,
-    can_confirm,
-    confirm,
-    losses_that_matter,
-    second_try,
-)
-from commands.campaign.search.run_record import (
-    COUNTED,
-    ERROR,
-    NOT_STARTED,
-    UNCHECKED,
-    AttemptResult,
-    RunRecord,
-    without_results,
-)
+from commands.campaign.search.reruns import can_confirm, confirm, losses_that_matter, second_try
 from commands.campaign.search.runner import Order, Runner
 from commands.campaign.search.steering import LAG
 from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.lives.survey import Shown, StateOrder
 from harness.records.explanation import add_to_explanation
 from harness.scenario import NO_NEMESIS
 
@@ -64,8 +51,8 @@ _FIRST_CHECKED: Final = 20
 """Which seed of a system is the first to be run twice. Its first would delay every finding."""
 
 
-class _Seed:
-    """A seed or trial that is planned and not yet recorded. `attempt` is its current try."""
+class _Pending:
+    """What is planned and not yet recorded. `attempt` is its current try."""
 
     def __init__(self, attempt: Attempt) -> None:
         self.attempt = attempt
@@ -95,9 +82,10 @@ class SearchLoop:
         self._is_quick = self._is_simulated and subject_of(planner.scenario.system).quick_seeds
         first = 1 if self._is_quick else min(planner.seeds or _FIRST_CHECKED, _FIRST_CHECKED)
         self._is_checked = is_checked(planner.mode.self_check, first - 1)
-        self._pending: list[_Seed] = []
+        self._pending: list[_Pending] = []
         self._unconfirmed: deque[AttemptResult] = deque()
         self._besides_load_s: list[float] = []
+        self._slowest_state_s = 0.0
         self._is_too_late = bool(recorder.seeds) and time.time() >= budget.end_s
         self._must_stop = recorder.has_failure and stop_at_first
         self._timed_s = time.monotonic()
@@ -122,7 +110,7 @@ class SearchLoop:
             self._receive(self._executor.stop(self._stop_wait_s(has_stopped=has_stopped)))
         # Runs with a verdict come first: those that were cut off are compared with them.
         results = [result for seed in self._pending for result in seed.results]
-        for result in sorted(results, key=lambda one: one.record.state != COUNTED):
+        for result in sorted(results, key=lambda one: one.record.outcome == "cut off"):
             with self._noting_errors():
                 self._recorder.record(result, has_stopped=has_stopped)
         if self._is_simulated and self._runner.store:
@@ -157,16 +145,13 @@ class SearchLoop:
             else:
                 return
 
-    def _timed_wait(self) -> list[Outcome]:
-        """Wait for outcomes, and charge the crash states with their share of that time."""
-        is_theirs = [
-            isinstance(task, StateOrder) or task.attempt.is_recorded
-            for task in self._executor.running.values()
-        ]
-        outcomes = self._executor.wait()
+    def _timed_wait(self) -> list[CallEnd]:
+        """Wait for calls to end, and charge those under way with their share of that time."""
+        kinds = [task.attempt.kind for task in self._executor.running.values()]
+        ends = self._executor.wait()
         before_s, self._timed_s = self._timed_s, time.monotonic()
-        self._planner.states.spend(self._timed_s - before_s, sum(is_theirs) / len(is_theirs))
-        return outcomes
+        self._planner.states.spend(self._timed_s - before_s, kinds)
+        return ends
 
     def _start_runs(self) -> None:
         executor = self._executor
@@ -185,13 +170,16 @@ class SearchLoop:
             position += 1
 
     def _start_states(self) -> None:
-        states, executor, budget = self._planner.states, self._executor, self._budget
-        while states.has_states and time.time() < budget.end_s:
-            state = states.next_state() if executor.has_room_for_short_call() else None
-            if state is None:
+        states, executor = self._planner.states, self._executor
+        for pending in self._pending:
+            if pending.attempt.state and pending.started_s is None:  # its first try has made room
+                self._start(pending)
+        while states.has_states and time.time() < self._budget.end_s:
+            attempt = states.next_state() if executor.has_room_for_short_call() else None
+            if attempt is None:
                 return
-            order = Order(Attempt(1, state.scenario), cut_s=budget.cut_s, state=state)
-            executor.start(state, self._call_for(order))
+            self._pending.append(_Pending(attempt))
+            self._start(self._pending[-1])
 
     def _plan_next(self) -> bool:
         """Add a seed to the pending ones, and return whether that was possible."""
@@ -214,10 +202,10 @@ class SearchLoop:
             return False
         self._is_too_late = left_s <= 0 and not attempt.is_first
         if not self._is_too_late:
-            self._pending.append(_Seed(attempt))
+            self._pending.append(_Pending(attempt))
         return not self._is_too_late
 
-    def _start(self, seed: _Seed) -> None:
+    def _start(self, seed: _Pending) -> None:
         budget, number = self._budget, seed.attempt.number
         end_s = budget.end_of(number)
         order = Order(
@@ -225,7 +213,7 @@ class SearchLoop:
             cut_s=end_s if self._is_simulated else max(end_s, budget.cut_s),
             give_up_s=end_s + budget.cleanup_s - _REPLY_S,
             is_checked=self._is_checked(number),
-            known_causes=frozenset(self._recorder.announced),
+            known_causes=self._recorder.known_causes,
         )
         seed.started_s = time.time()
         self._executor.start(seed, self._call_for(order))
@@ -234,7 +222,7 @@ class SearchLoop:
         runner = self._runner
         return partial(runner.run_remotely if self._executor.is_remote else runner.run, order)
 
-    def _next_to_record(self) -> _Seed | None:
+    def _next_to_record(self) -> _Pending | None:
         ended = next((seed for seed in self._pending if seed.has_ended), None)
         if ended is None or ended is self._pending[0] or not self._is_simulated:
             return ended
@@ -256,64 +244,57 @@ class SearchLoop:
             return 0.0 if self._executor.is_remote else min(STOP_S, self._budget.cleanup_s)
         return _REPLY_S if self._is_simulated else self._budget.cleanup_s
 
-    def _receive(self, outcomes: list[Outcome]) -> None:
-        for outcome in outcomes:
+    def _receive(self, ends: list[CallEnd]) -> None:
+        for end in ends:
             with self._noting_errors():
-                if isinstance(outcome.task, _Seed):
-                    self._receive_run(outcome.task, outcome)
-                elif isinstance(outcome.task, StateOrder):
-                    self._receive_state(outcome.task, outcome)
+                if isinstance(end.task, _Pending):
+                    self._receive_run(end.task, end)
                 else:
-                    self._receive_confirmation(outcome.task, outcome)
+                    self._receive_confirmation(end.task, end)
 
-    def _receive_run(self, seed: _Seed, outcome: Outcome) -> None:
+    def _receive_run(self, seed: _Pending, end: CallEnd) -> None:
         seed.has_ended = True
-        result = outcome.value if outcome.error is None else self._result_of_error(outcome)
+        result = end.value if end.error is None else self._result_of_error(end)
         if result is None:  # it was too late to begin
             return
         life, result = result.life, self._runner.receive(replace(result, life=None))
+        took_s = time.time() - (seed.started_s or 0.0)  # with the start of its process
+        if seed.attempt.state and result.record.outcome == "passed":
+            self._slowest_state_s = max(self._slowest_state_s, took_s)
+        elif seed.attempt.state and result.record.state == UNCHECKED:  # it cannot tell its wait
+            until_cut_s = took_s - max(0.0, time.time() - self._budget.cut_s)
+            result = result.with_record(waited_s=max(0.0, until_cut_s - self._slowest_state_s))
         record, scenario = result.record, seed.attempt.scenario
-        seed.results = [*(after_second_try(first, result) for first in seed.results), result]
+        seed.results = [
+            replace(one, record=after_second_try(one.record, record)) for one in seed.results
+        ]
+        seed.results.append(result)
         # One setup that times out is bad luck. If none has ever worked, it is the system's fault.
         may_work = bool(self._recorder.seeds) or not seed.attempt.is_second_try
-        cannot_start = record.state == NOT_STARTED and not (record.is_late_setup and may_work)
-        is_finding = record.is_failure and self._stop_at_first
-        seed.is_last = cannot_start or record.state == ERROR or is_finding
+        cannot_start = record.state == NOT_STARTED and not (record.may_start_later and may_work)
+        is_lost = record.state == ERROR and not seed.attempt.state
+        is_finding = self._stop_at_first and any(one.record.is_failure for one in seed.results)
+        seed.is_last = cannot_start or is_lost or is_finding
         if cannot_start:
             self.not_started = self.not_started or record
-        if self._recorder.is_new_failure(record):
-            seed.results[-1] = self._recorder.announce(result)
-            self._unconfirmed.append(seed.results[-1])
+        for place, one in enumerate(seed.results):
+            if self._recorder.is_new_failure(one.record):
+                seed.results[place] = self._recorder.announce(one)
+                self._unconfirmed.append(seed.results[place])
         is_usual = scenario.nemesis != [NO_NEMESIS] and not seed.attempt.is_recorded
         if not self._is_simulated and record.state == COUNTED and is_usual:
-            took_s = time.time() - (seed.started_s or 0.0)  # with the start of its process
             self._besides_load_s.append(besides_load_s(scenario, record.facts, took_s))
         budget = self._budget
         end_s = budget.end_of(seed.attempt.number) if self._is_simulated else budget.end_s
-        if again := second_try(result, end_s - time.time()):
+        if not is_lost and (again := second_try(result, end_s - time.time())):
             seed.attempt, seed.started_s, seed.has_ended = again, None, False
         elif seed.attempt.is_recorded:
             self._planner.states.take_life(None if seed.is_last else life, result.took_s)
+        elif seed.attempt.state:
+            self._planner.states.survey.learn(*(one.record for one in seed.results))
 
-    def _receive_state(self, order: StateOrder, outcome: Outcome) -> None:
-        result, states = outcome.value, self._planner.states
-        if result is None or result.shown is None:
-            what = result.record.what.partition("\n")[0] if result else str(outcome.error)
-            is_cut_off = result is None or result.record.state == UNCHECKED
-            if outcome.error and not isinstance(outcome.error, OutOfTime | KeyboardInterrupt):
-                is_cut_off = False  # a hook may need what only the recorded run had
-            states.learn(order, Shown(valid="unknown", what=what, is_cut_off=is_cut_off))
-            return
-        states.learn(order, result.shown)
-        if result.record.run:
-            result = self._runner.receive(result)
-            if self._recorder.is_new_failure(result.record):
-                result = self._recorder.announce(result)
-            self._recorder.record(result)
-            self._must_stop |= result.record.is_failure and self._stop_at_first
-
-    def _result_of_error(self, outcome: Outcome) -> AttemptResult:
-        attempt, error, note = outcome.task.attempt, outcome.error, outcome.note
+    def _result_of_error(self, end: CallEnd) -> AttemptResult:
+        attempt, error, note = end.task.attempt, end.error, end.note
         assert error is not None
         scenario = attempt.scenario
         if isinstance(error, KeyboardInterrupt):
@@ -329,7 +310,8 @@ class SearchLoop:
                 error = note.crash(scenario.system, error.exit_code)
             else:
                 error = WorkerDied(f"{error} while it ran seed {scenario.seed}")
-        self._note(error)
+        if not attempt.state:  # that gets a second try, and then counts for the verdict
+            self._note(error)
         return without_results(attempt, ERROR, str(error))
 
     def _start_confirmation(self, failure: AttemptResult) -> None:
@@ -338,12 +320,12 @@ class SearchLoop:
         if is_open and can_confirm(failure, until_s - time.time()):
             self._executor.start(failure, partial(confirm, failure, until_s))
 
-    def _receive_confirmation(self, failure: AttemptResult, outcome: Outcome) -> None:
-        if isinstance(outcome.error, OutOfTime):  # if it was only stopped, it gets another turn
+    def _receive_confirmation(self, failure: AttemptResult, end: CallEnd) -> None:
+        if isinstance(end.error, OutOfTime):  # if it was only stopped, it gets another turn
             self._unconfirmed.append(failure)
         else:
-            self.confirmations[failure.attempt.number] = outcome.error is None
-            if (stacks := outcome.result()) and failure.record.run:
+            self.confirmations[failure.attempt.number] = end.error is None
+            if (stacks := end.result()) and failure.record.run:
                 with suppress(FileNotFoundError):  # an earlier seed has taken its place
                     add_to_explanation(Path(failure.record.run), stacks=stacks)
 
@@ -358,11 +340,11 @@ class SearchLoop:
                 self._receive(self._wait_within_budget())
         if first and self.confirmations.get(first.attempt.number) and not self._executor.running:
             self._executor.start(None, partial(losses_that_matter, first, self._budget.cut_s))
-            for outcome in self._wait_within_budget():
-                self.losses_that_matter = outcome.result()
+            for end in self._wait_within_budget():
+                self.losses_that_matter = end.result()
 
-    def _wait_within_budget(self) -> list[Outcome]:
+    def _wait_within_budget(self) -> list[CallEnd]:
         while self._executor.running and not self.interrupted and time.time() < self._budget.cut_s:
-            if outcomes := self._executor.wait():
-                return outcomes
+            if ends := self._executor.wait():
+                return ends
         return []

@@ -1,7 +1,7 @@
 """Search many seeds of one scenario, and return the runs with their verdict.
 
 This module joins the parts: `planner` says what to run, `runner` runs it on an executor, `recorder`
-keeps what is needed, `loop` drives these three, and `verdict` judges the records.
+keeps what is needed, `loop` drives these three, and `commands.campaign.judge` has the verdict.
 """
 
 from __future__ import annotations
@@ -15,6 +15,9 @@ from typing import Any
 import msgspec
 
 from cluster.old_fields import OldFields
+from commands.campaign.judge.fact_sums import summed_facts
+from commands.campaign.judge.run_record import COUNTED, CRASH_STATE, RunRecord
+from commands.campaign.judge.verdict import judge
 from commands.campaign.run.executor import Workers, executor_for
 from commands.campaign.run.interrupts import deferring_interrupts
 from commands.campaign.run.outcome import fact_total
@@ -23,13 +26,10 @@ from commands.campaign.search.accounts import accepted_in, causes_in
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
 from commands.campaign.search.checklist import Progress
-from commands.campaign.search.fact_sums import summed_facts
 from commands.campaign.search.loop import SearchLoop
 from commands.campaign.search.planner import PLAIN, Planner, SearchMode
 from commands.campaign.search.recorder import Recorder
-from commands.campaign.search.run_record import COUNTED, CRASH_STATE, RunRecord
 from commands.campaign.search.runner import Runner
-from commands.campaign.search.verdict import Demands, judge_search
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.observation import OF_REAL_RUNS
 from harness.checkers.checker import Valid
@@ -37,7 +37,6 @@ from harness.records.cause_groups import Group
 from harness.records.cluster_states import StateCounts
 from harness.records.coverage import Cell
 from harness.scenario import Scenario
-from workloads.exact import EXACT
 
 
 class SearchState(msgspec.Struct, metaclass=OldFields, frozen=True):
@@ -45,7 +44,7 @@ class SearchState(msgspec.Struct, metaclass=OldFields, frozen=True):
     finished runs and the time used.
 
     `remember(record, spent_s)` is called after each further run; `spent_s` counts the seconds of
-    all processes so far. The list of faults goes on from `listed`, and `keep_list` gets where the
+    all processes so far. Its goals go on from `listed`, and `keep_list` gets where the
     next search should.
     """
 
@@ -62,7 +61,7 @@ NOTHING_YET = SearchState((), 0.0, ignore)
 
 
 class Search(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
-    """The result of a search. `valid`, `first`, `reasons` and `thin` are its `SearchVerdict`.
+    """The result of a search. `valid`, `first`, `reasons` and `thin` are its `Judgement`.
 
     `records` has a run for each seed, `others` all other runs. `facts` are summed over the seeds.
     """
@@ -112,12 +111,14 @@ def search(
     workers: Workers | None = None,
     runner: Runner | None = None,
     say: Say = ignore,
+    planner: Planner | None = None,
 ) -> Search:
     """Run until `seeds` runs are made, `budget_s` seconds have passed, or a run is invalid.
 
     `progress(done, not_valid)` is called after each seed. `keep(attempt)` stores a run that is
     needed and that the `runner` has not stored, and returns its folder. With a `memory` an earlier
-    search continues. `workers` replace the `jobs` processes of this machine.
+    search continues. `workers` replace the `jobs` processes of this machine, and a `planner` the
+    usual one.
 
     Ctrl-C ends the search; the result covers the runs made so far, if there are any. Raises
     NotDeterministic, WorkerDied and the errors of an invalid plan, unless it has a finding.
@@ -131,9 +132,8 @@ def search(
             progress(len(recorder.seeds), recorder.not_valid)
 
     runner, earlier = runner or Runner(), memory.records
-    counted = [record for record in earlier if record.state == COUNTED]
-    planner = Planner(
-        scenario, seeds, mode, counted, runner.subject, listed=memory.listed, budget_s=budget_s
+    planner = planner or Planner(
+        scenario, seeds, mode, earlier, runner.subject, listed=memory.listed, budget_s=budget_s
     )
     recorder = Recorder(planner, runner, earlier, keep=keep, on_record=on_record, say=say)
     executor = executor_for(
@@ -150,39 +150,33 @@ def search(
     )
     with deferring_interrupts(), closing(executor):
         loop.run()
-        states = [record for record in recorder.others if record.state == CRASH_STATE]
-        if loop.error and not any(one.is_finding for one in (*recorder.seeds, *states)):
+        counted = [one for one in recorder.attempts if one.state in (COUNTED, CRASH_STATE)]
+        if loop.error and not any(one.is_finding for one in counted):
             for record in recorder.others:
                 runner.remove(record.run)  # no summary will name it
             raise loop.error
         if loop.interrupted and not recorder.seeds:
             raise KeyboardInterrupt
-        memory.keep_list(planner.checklist.for_next_search())
+        memory.keep_list(planner.for_next_night(recorder.attempts))
         return _result(planner, recorder, loop, time.monotonic() - began_s)
 
 
 def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: float) -> Search:
-    scenario, mode, seeds = planner.scenario, planner.mode, recorder.seeds
-    searching, states = planner.searching, planner.states.counts
-    demands = Demands(
-        untested_workloads=planner.untested_workloads(),
-        kinds_of_fault=searching.kinds_of_fault(scenario, profiles=mode.profiles),
-        facts=searching.needed_facts(scenario, len(seeds)),
-        guarantees=searching.needed_guarantees(scenario) if mode.needs_all_guarantees else {},
-        everyday=planner.checklist.own_entries(),
-        all_operations=EXACT not in scenario.options,
-        states=states,
+    seeds, attempts = recorder.seeds, recorder.attempts
+    states, verdict = (
+        planner.states.counts(attempts),
+        judge(planner.goals(attempts), attempts, wall_s),
     )
-    if mode.only_states:
-        demands = Demands(states=states, needs_states=True)
-    verdict = judge_search([*seeds, *recorder.others], demands, wall_s)
     seeds_with: Counter[str] = Counter()
     for record in seeds:
         for name, value in record.facts.items():
             seeds_with[name] += fact_total(value) > 0
     example, failure = recorder.valid_example, recorder.first_failure
     return Search(
-        **msgspec.structs.asdict(verdict),
+        valid=verdict.valid,
+        first=verdict.first,
+        reasons=verdict.reasons,
+        thin=verdict.thin,
         everyday=planner.checklist.table(),
         crash_states=states if states != StateCounts() else None,
         records=seeds,
@@ -190,7 +184,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
         facts=summed_facts(seeds),
         seeds_with=dict(seeds_with),
         causes=causes_in(seeds, recorder.others),
-        accepted=accepted_in([*seeds, *recorder.others]),
+        accepted=accepted_in(attempts),
         cells=planner.steering.runs_by_cell(),
         passed=planner.passed,
         valid_example=(example, planner.attempt_of(example)) if example else None,

@@ -18,14 +18,16 @@ from msgspec.structs import replace
 
 from cluster.old_fields import OldFields
 from cluster.worlds.tape import Stream, Tape
+from commands.campaign.judge.goals import Goal, Goals, a_night_later
+from commands.campaign.judge.run_record import COUNTED, CRASH_STATE, RECORDING, RunRecord
 from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.checklist import Checklist, Costs, Progress
+from commands.campaign.search.attempt_result import AttemptResult
+from commands.campaign.search.checklist import AGES, Checklist, Costs, Progress
 from commands.campaign.search.joint_workloads import WorkloadTurns
-from commands.campaign.search.run_record import AttemptResult, RunRecord
 from commands.campaign.search.state_turns import OnlyStates, StateTurns
 from commands.campaign.search.steering import Steering
 from commands.campaign.seeds.kinds_of_run import CRASH, FULL_SPEED, QUIET
-from commands.campaign.seeds.life_plan import LifePlan
+from commands.campaign.seeds.life_plan import CHOSEN_FAULTS, LifePlan
 from commands.campaign.seeds.seed_plan import Place, plan_trial
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.interface import Subject
@@ -36,9 +38,12 @@ from harness.records.coverage import Cell
 from harness.scenario import Scenario, workloads_in
 from nemesis.episodes.everyday import Seen
 from nemesis.episodes.life import LIFE
+from workloads.exact import EXACT
 
 SELF_CHECK_SHARE = 0.01
 """Fraction of the runs that are carried out twice."""
+_LONG_BUDGET_S = 300.0
+"""In the second half of such a search, random episodes no longer keep the list waiting."""
 
 
 class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
@@ -100,10 +105,10 @@ def _with_drawn(attempt: Attempt, **changes: Any) -> Attempt:
 
 
 class Planner:
-    """Plans up to `seeds` attempts, after the `earlier` seeds of a search that was interrupted.
+    """Plans up to `seeds` attempts, after the `earlier` attempts of a search that was interrupted.
 
-    Its list of faults goes on from what other searches have `listed`. It then begins at once: even
-    a little of it adds up from night to night.
+    It goes on from the goals that other searches have `listed`. Its list of faults then begins at
+    once: even a little of it adds up from night to night.
     """
 
     def __init__(
@@ -119,6 +124,9 @@ class Planner:
     ) -> None:
         self.scenario, self.mode, self.seeds = scenario, mode, seeds
         self.searching = (subject or subject_of(scenario.system)).searching
+        attempts, earlier = earlier, [record for record in earlier if record.state == COUNTED]
+        ages = (listed or {}).get(AGES)
+        self._budget_s = None if seeds else budget_s
         # Seeds that were cut off leave gaps, and are not run again.
         self._number = max([len(earlier), *(record.seed - scenario.seed + 1 for record in earlier)])
         self.steering = Steering(Tape(scenario.seed + self._number).stream("steering"))
@@ -138,7 +146,8 @@ class Planner:
             for record in earlier
             if record.valid is True
         }
-        self.states = StateTurns(self._life_plan(), None if seeds else budget_s, mode.only_states)
+        self.states = StateTurns(self._life_plan(), self._budget_s, mode.only_states, ages)
+        self.states.survey.recall(attempts)
         self._lives: dict[int, int] = {}
         """The number of each recorded seed -> its turn among these."""
         first, every = self.searching.listed_seeds(scenario)
@@ -157,11 +166,12 @@ class Planner:
 
     def _life_plan(self) -> LifePlan | None:
         mode = self.mode
-        if not (mode.only_states or (mode.profiles and mode.is_long)):
-            return None
         workloads = mode.workloads or [self.scenario.workload]
         names = {name for workload in workloads for name in workloads_in(workload)}
-        return self.searching.lives(self.scenario, names)
+        plan = self.searching.lives(self.scenario, names)
+        if not plan or plan.obstacle or mode.only_states or (mode.profiles and mode.is_long):
+            return plan
+        return replace(plan, obstacle="they need ten seeds" if mode.profiles else CHOSEN_FAULTS)
 
     def _list_with(self, seen: Seen) -> Costs:
         has_states = self.states.replace_entries
@@ -170,7 +180,7 @@ class Planner:
     def _recall_entries(self, record: RunRecord) -> None:
         """Plan an earlier seed again, to know which entries of the list it had."""
         number = record.seed - self.scenario.seed
-        if ENTRIES_BEGUN not in record.facts:
+        if ENTRIES_BEGUN not in record.facts or record.kind == RECORDING:
             return
         if (alone := self._attempt(number, {}).scenario).kind == CRASH:
             self.checklist.reserve(number, alone.drawn.entries)
@@ -203,13 +213,13 @@ class Planner:
     def _next_life(self, left_s: float) -> Attempt | None:
         """The first seed of a search is a short one, which shows soon whether the nodes work."""
         number = self._number
-        may_record = number or self.mode.only_states
-        planned = self.states.next_life(self.scenario.seed + number, left_s) if may_record else None
+        may_record, seed = number or self.mode.only_states, self.scenario.seed + number
+        planned = self.states.next_life(number, seed, left_s) if may_record else None
         if planned is None:
             return None
-        self._lives[number], scenario = planned
+        self._lives[number], attempt = planned
         self._number += 1
-        return Attempt(number, scenario, is_recorded=True)
+        return attempt
 
     def next_attempt(self, left_s: float = inf) -> Attempt | None:
         """Return the next attempt, whose load may last `left_s`. None means that there is none
@@ -221,6 +231,8 @@ class Planner:
             return life
         workload = self._turns.workload(self._number)
         given = replace(self.scenario, workload=workload or self.scenario.workload)
+        if (budget_s := self._budget_s or 0.0) >= _LONG_BUDGET_S and left_s < budget_s / 2:
+            self.checklist.hurry()
         if (due := self._due(self._number)) is None:
             return None
         fresh = self._attempt(self._number, due, left_s)
@@ -285,7 +297,37 @@ class Planner:
         plan = result.plan if has_passed else None
         return tuple(self.steering.took(result.attempt, result.cells, plan))
 
-    def untested_workloads(self) -> list[str]:
+    def goals(self, attempts: Sequence[RunRecord]) -> Goals:
+        """Return what the verdict on these attempts asks for."""
+        scenario, mode, searching, states = self.scenario, self.mode, self.searching, self.states
+        if mode.only_states:
+            counts = states.counts(attempts)
+            words = "; ".join(counts.gaps) or "no kind of crash state was tried; allow more time"
+            missing = [] if counts.kinds_tried else [Goal("any", CRASH_STATE, if_missing=words)]
+            return Goals(wanted=[*states.goals, *missing], spent_s=states.spent_s)
+        entries = [Goal(name, cost_s=cost_s) for name, cost_s in self.checklist.wanted().items()]
+        return Goals(
+            wanted=[*entries, *states.goals],
+            earlier=self.checklist.earlier_ages,
+            spent_s=states.spent_s,
+            untested_workloads=self._untested_workloads(),
+            kinds_of_fault=searching.kinds_of_fault(scenario, profiles=mode.profiles),
+            facts=searching.needed_facts(scenario, sum(one.state == COUNTED for one in attempts)),
+            guarantees=searching.needed_guarantees(scenario) if mode.needs_all_guarantees else {},
+            all_operations=EXACT not in scenario.options,
+        )
+
+    def for_next_night(self, attempts: Sequence[RunRecord]) -> Progress:
+        """Return where the next search goes on after these attempts."""
+        goals, covered = self.states.goals, {name for one in attempts for name in one.covered}
+        tried = {*self.checklist.tried_now(), *(goal.name for goal in goals if goal.is_in(covered))}
+        seen = {*self.checklist.wanted(), *self.states.survey.newest}
+        ages = a_night_later(self.checklist.earlier_ages, tried, seen)
+        due = {*self.checklist.failed, *self.states.unfinished}
+        ages = {name: nights for name, nights in ages.items() if name not in due}
+        return {**self.checklist.for_next_search(), **({AGES: ages} if ages else {})}
+
+    def _untested_workloads(self) -> list[str]:
         """Return the workloads that still need a valid seed before the search may pass."""
         owed = {name for workload in self._owed for name in workloads_in(workload)}
         needed = owed.difference(*map(workloads_in, self._passed_earlier)) | self._turns.suspects

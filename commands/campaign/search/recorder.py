@@ -13,20 +13,22 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from commands.campaign.run.places import Say
-from commands.campaign.search.accounts import group_of, is_stuck
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.planner import Planner
-from commands.campaign.search.run_record import (
+from commands.campaign.judge.run_record import (
     COUNTED,
     CRASH_STATE,
-    CUT_OFF,
     LATE,
+    OF_RECORDINGS,
     TRIAL,
     UNCHECKED,
-    AttemptResult,
     RunRecord,
+    Seen,
 )
+from commands.campaign.judge.verdict import is_suspect
+from commands.campaign.run.places import Say
+from commands.campaign.search.accounts import group_of
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.attempt_result import AttemptResult
+from commands.campaign.search.planner import Planner
 from commands.campaign.search.runner import Runner
 from harness.checkers.checker import Valid
 from harness.checkers.signature import Cause
@@ -66,6 +68,17 @@ class Recorder:
         self._valid_runs: dict[Path | None, str] = {}
         for record in earlier:
             self._add(record)
+
+    @property
+    def attempts(self) -> list[RunRecord]:
+        """All that were recorded."""
+        return [*self.seeds, *self.others]
+
+    @property
+    def known_causes(self) -> frozenset[Seen]:
+        """Those that have a stored run."""
+        failures = ((cause, False) for cause in self.announced)
+        return frozenset([*failures, *((cause, True) for cause in self._kept_accepted)])
 
     def is_new_failure(self, record: RunRecord) -> bool:
         """Return whether a run has failed with a cause that was not yet announced."""
@@ -109,10 +122,12 @@ class Recorder:
 
     def _in_final_state(self, result: AttemptResult, *, has_stopped: bool) -> AttemptResult:
         record = result.record
-        if record.state in (CUT_OFF, UNCHECKED) and not has_stopped:
+        if record.outcome == "cut off" and not has_stopped:
             # Without a seed, a search could not show what its time was spent on.
             is_only = result.attempt.is_first and not self.seeds
-            stuck = is_stuck(record, [*self.seeds, *self.others])
+            stuck = is_suspect(record, self.attempts)
+            if record.kind in OF_RECORDINGS:
+                return result.with_record(blocks_pass=stuck)
             if is_only or stuck:
                 run = self._stored(result)
                 return result.with_record(state=COUNTED, run=run, blocks_pass=stuck)
@@ -147,8 +162,8 @@ class Recorder:
             shows_more = not self._kept_guarantees >= _guarantees_broken(record)
             return is_announced or shows_more or _has_new_cause(record, self._causes_like(record))
         # A run that the search has stopped shows nothing, but one in real time cannot be repeated.
-        is_stopped = has_stopped and record.state in (CUT_OFF, UNCHECKED)
-        if is_stopped and (self._is_simulated or not self.seeds):
+        is_of_no_use = has_stopped and (self._is_simulated or not self.seeds)
+        if record.outcome == "cut off" and (is_of_no_use or record.kind in OF_RECORDINGS):
             return False
         groups = self._kept_groups
         return group_of(record) not in groups and len(groups) < CAUSES_KEPT_MAX

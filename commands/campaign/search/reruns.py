@@ -2,8 +2,7 @@
 
 A seed runs again at most once, and only if the time left is as long as its first run took:
 
-* A run in which too little happened gets a *second try*, which replaces it. No other run is ever
-  replaced: a bug that needs luck would pass the second time.
+* One that proved nothing gets a *second try*, see `commands.campaign.judge.second_tries`.
 * A simulated failure is *confirmed* after it was reported. That can add to it, never take it back.
 """
 
@@ -14,11 +13,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from commands.campaign.judge.second_tries import needs_second_try
 from commands.campaign.run.cutting_off import give_up_at
 from commands.campaign.run.interrupts import interruptible
 from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.attempt_result import AttemptResult
 from commands.campaign.search.determinism_check import NotDeterministic
-from commands.campaign.search.run_record import COUNTED, REPLACED, TRIAL, AttemptResult
 from commands.campaign.subjects.catalogue import subject_of
 from harness.records.armed_crashes import stacks_of_crashes
 from harness.records.explanation import CrashStack
@@ -28,9 +28,11 @@ from harness.store import RunFolder
 def second_try(first: AttemptResult, left_s: float) -> Attempt | None:
     """Return the attempt that may replace `first`, if there is one."""
     attempt = first.attempt
-    if first.record.is_late_setup and not attempt.is_second_try:
+    if attempt.is_second_try or not needs_second_try(first.record):
+        return None
+    if first.record.may_start_later or attempt.state:
         return replace(attempt, is_second_try=True)
-    if not first.needs_more_time or attempt.is_second_try or first.took_s > left_s:
+    if first.took_s > left_s:
         return None
     longer = attempt.longer()
     if attempt.scenario.simulated:  # the same attempt would give the same run
@@ -39,11 +41,6 @@ def second_try(first: AttemptResult, left_s: float) -> Attempt | None:
     if attempt.may_be_longer and first.took_s + extra_s <= left_s:
         return longer
     return replace(attempt, is_second_try=True)  # the machine may have been busy
-
-
-def after_second_try(first: AttemptResult, second: AttemptResult) -> AttemptResult:
-    """Return `first`, which is replaced only if `second` has a verdict."""
-    return first.with_record(state=REPLACED) if second.record.state in (COUNTED, TRIAL) else first
 
 
 def can_confirm(failure: AttemptResult, left_s: float) -> bool:

@@ -24,6 +24,7 @@ from msgspec.structs import replace
 
 from cluster.long_waits import quiet_waits
 from cluster.worlds.linux.archives import unpack
+from commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED, Seen
 from commands.campaign.run.cutting_off import OutOfTime, cutting_off, give_up_at
 from commands.campaign.run.evidence import ERROR_FILE, keeping_evidence
 from commands.campaign.run.interrupts import interruptible
@@ -32,23 +33,20 @@ from commands.campaign.run.stages import StageTimes, listening
 from commands.campaign.run.storing import store_finished
 from commands.campaign.run.unfinished import store_unfinished
 from commands.campaign.search.attempt import Attempt, finish
-from commands.campaign.search.determinism_check import NotDeterministic, check_determinism
-from commands.campaign.search.run_record import (
-    CRASH_STATE,
-    NOT_STARTED,
-    UNCHECKED,
+from commands.campaign.search.attempt_result import (
     AttemptResult,
     result_of,
+    result_with,
     without_results,
 )
+from commands.campaign.search.determinism_check import NotDeterministic, check_determinism
 from commands.campaign.search.steering import PLAN_STREAMS
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.interface import Subject
 from commands.campaign.subjects.single_run import run_seed
 from commands.campaign.systems.lives.recorded_run import RecordedRun
-from commands.campaign.systems.lives.resumed_run import tried_state
-from commands.campaign.systems.lives.survey import StateOrder
-from harness.checkers.signature import Cause
+from commands.campaign.systems.lives.resumed_run import is_worth_keeping, tried_state
+from commands.campaign.systems.lives.states import StateOrder
 from harness.errors import RunFailed
 from harness.records.coverage import cells_of
 from harness.run_result import Summary
@@ -69,9 +67,7 @@ class Order(msgspec.Struct, frozen=True):
     cut_s: float = inf
     give_up_s: float = inf
     is_checked: bool = False
-    known_causes: frozenset[Cause] = frozenset()
-    state: StateOrder | None = None
-    """The crash state from which it begins."""
+    known_causes: frozenset[Seen] = frozenset()
 
 
 class Runner(msgspec.Struct, frozen=True):
@@ -105,21 +101,19 @@ class Runner(msgspec.Struct, frozen=True):
         if attempt.is_recorded:
             run = partial(run_seed, subject=self.subject, execute=recorded.execute)
         with cutting_off(order.cut_s, is_first=attempt.is_first, when_stopped=True):
-            if order.state:
-                return self._try_state(attempt, order.state)
+            if attempt.state:
+                return self._try_state(order, attempt.state)
             found = run(attempt.scenario, self._store, self.start_time)
         return replace(result_of(attempt, found, found.run), life=recorded.life)
 
-    def _try_state(self, attempt: Attempt, order: StateOrder) -> AttemptResult:
+    def _try_state(self, order: Order, state: StateOrder) -> AttemptResult:
         with ExitStack() as stack:
             with interruptible(), quiet_waits():
-                shown, keep = stack.enter_context(tried_state(order))
-            result = without_results(attempt, CRASH_STATE, "")
-            if shown.is_news(order):
-                with self._new_run(order.scenario) as folder:
-                    found = store_finished(keep(folder), folder)
-                result = result_of(attempt, found, found.run).with_record(state=CRASH_STATE)
-        return replace(result, shown=shown)
+                record, keep = stack.enter_context(tried_state(state))
+            if is_worth_keeping(record, order.known_causes):
+                with self._new_run(state.scenario) as folder:
+                    record = replace(record, run=store_finished(keep(folder), folder).run)
+        return result_with(order.attempt, record)
 
     def _simulate(self, order: Order) -> AttemptResult:
         attempt, began_cpu_s = order.attempt, time.process_time()
@@ -151,7 +145,8 @@ class Runner(msgspec.Struct, frozen=True):
         with cut, interruptible():
             finished = finish(attempt, interrupt, subject)
         result = result_of(attempt, finished.results)
-        is_new = result.record.is_failure and not order.known_causes >= {*result.record.causes}
+        causes = {(cause, False) for cause in result.record.causes}
+        is_new = result.record.is_failure and not order.known_causes >= causes
         is_slow = time.monotonic() - began_s >= _QUICK_S
         if self.store and (is_new or is_slow or finished.results.is_cut_off):
             with self._new_run(scenario) as folder:

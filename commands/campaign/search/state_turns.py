@@ -2,26 +2,40 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Sequence
+from itertools import chain, count
 from math import inf
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
+from commands.campaign.judge.goals import Ages, Goal, turn_by_age
+from commands.campaign.judge.run_record import (
+    CRASH_STATE,
+    OF_RECORDINGS,
+    RECORDING,
+    Kind,
+    RunRecord,
+)
+from commands.campaign.judge.verdict import STATES_SHARE_MAX
+from commands.campaign.search.attempt import Attempt
 from commands.campaign.seeds.life_plan import LifePlan
 from commands.campaign.systems.lives.life import Life
-from commands.campaign.systems.lives.survey import Shown, StateOrder, Survey
+from commands.campaign.systems.lives.survey import Survey
 from harness.checkers.run.episode_facts import INSTALLED
 from harness.records.cluster_states import StateCounts
-from harness.scenario import Scenario
 
 BUDGET_MIN_S: Final = 60.0
 """Half of a shorter budget would go to the recording alone."""
-_SHARE_MAX: Final = 1 / 2
 _FURTHER_SHARE: Final = 1 / 4
 """Once each kind was tried, other seeds promise more."""
 _LIFE_S: Final = 20.0
 """How long a life takes, until one was measured. It begins only if twice as much is left."""
+_CRASHES_OF_A_LIFE: Final = 150
+"""So many goals are expected of a recording, until one was made."""
+_MOSTLY: Final = 2 / 3
 
 
 class OnlyStates(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,43 +45,79 @@ class OnlyStates(msgspec.Struct, frozen=True, kw_only=True):
     states_max: float = inf
 
 
+def _goal_of(turn: int) -> str:
+    return f"recording {turn + 1}"
+
+
 class StateTurns:
     """The crash states of one search. It has none without a `plan`."""
 
     def __init__(
-        self, plan: LifePlan | None, budget_s: float | None, only: OnlyStates | None = None
+        self,
+        plan: LifePlan | None,
+        budget_s: float | None,
+        only: OnlyStates | None = None,
+        earlier: Ages | None = None,
     ) -> None:
         """With a `budget_s` they may use their share first; otherwise they take turns."""
         obstacle = plan.obstacle if plan else ""
+        self._earlier = earlier or {}
+        turns = range(plan.first_lives if plan and not obstacle else 0)
+        self._turns = sorted(turns, key=lambda turn: turn_by_age(_goal_of(turn), self._earlier))
+        """The values of the draws that need a recording each, see `LifePlan.scenario`."""
         if plan and not only and (budget_s or inf) < BUDGET_MIN_S:
             obstacle = obstacle or f"they need --budget {BUDGET_MIN_S:.0f}s or more"
         self._gaps = [f"no crash states: {obstacle}"] if obstacle else []
         self._plan, self._budget_s, self._only = None if obstacle else plan, budget_s, only
         has_power = only.power if only else plan is not None and "power" in plan.scope.verbs
-        self._survey = Survey(power=has_power)
-        self._lives = self._lives_taken = self._begun = 0
-        self._first_lives = plan.first_lives if plan else 0
+        self.survey = Survey(power=has_power, earlier=None if obstacle else earlier)
+        self._used: list[int] = []
+        """The turn of each life."""
+        self._lives_taken = self._begun = 0
+        self._crashes: dict[int, list[str]] = {}
+        """The goals that each turn has brought."""
         self._life_s = _LIFE_S
-        self._own_s = self._all_s = 0.0
+        self.spent_s: defaultdict[Kind, float] = defaultdict(float)
 
     @property
     def is_on(self) -> bool:
         """Whether the search has crash states."""
-        return self._plan is not None and not self._survey.is_blocked
+        return self._plan is not None and not self.survey.is_blocked
 
     @property
     def replace_entries(self) -> bool:
-        """Whether the list of faults can leave its aimed crashes to them."""
-        return self.is_on and self._survey.is_trusted
+        """Whether they stand for all crashes, so that the list of faults need not aim real ones."""
+        return self.is_on and not self.survey.gaps
 
     @property
-    def counts(self) -> StateCounts:
-        """What was tried so far."""
-        counts = self._survey.counts
-        wanted = self._first_lives if self.is_on else 0
+    def goals(self) -> list[Goal]:
+        """The recordings and their crashes, with a guess for those that are still to be seen."""
+        turns = [] if self.survey.is_blocked else self._turns
+        recordings = [Goal(_goal_of(turn), RECORDING, _LIFE_S) for turn in turns]
+        each = max(map(len, self._crashes.values()), default=_CRASHES_OF_A_LIFE)
+        unseen = [Goal(f"crashes of {name}", CRASH_STATE, each) for name in self._missing(turns)]
+        return [*recordings, *self.survey.goals, *unseen]
+
+    @property
+    def unfinished(self) -> list[str]:
+        """The recordings that the next night must make again, to go on with their crashes.
+
+        Each has some kinds that no other has, so a few are left for the next round.
+        """
+
+        def is_finished(crashes: Sequence[str]) -> bool:
+            is_mostly_old = len(self._earlier.keys() & crashes) > _MOSTLY * len(crashes)
+            return is_mostly_old or all(map(self.survey.was_tried, crashes))
+
+        begun = [_goal_of(turn) for turn, one in self._crashes.items() if not is_finished(one)]
+        return [*begun, *self._missing(self._turns)]
+
+    def counts(self, attempts: Sequence[RunRecord]) -> StateCounts:
+        """Return how far these attempts have come."""
+        counts = self.survey.counts(attempts)
         return replace(
             counts,
-            recordings_missing=max(0, wanted - counts.recordings),
+            recordings_missing=len(self._missing(self._turns)) if self.is_on else 0,
             seconds=round(self._own_s, 1),
             gaps=[*self._gaps, *counts.gaps],
         )
@@ -77,34 +127,40 @@ class StateTurns:
         """Whether a life or a state would go before another seed now."""
         if not self.is_on:
             return False
-        is_first_round = self._lives < self._first_lives or (
-            self._lives == self._first_lives and not self._needs_life
+        is_first_round = self._lives < len(self._turns) or (
+            self._lives == len(self._turns) and not self._needs_life
         )
         if self._only:
             return self._begun < self._only.states_max and (is_first_round or bool(self._budget_s))
-        if is_first_round or self._survey.counts.is_thin:
-            return self._own_s <= _SHARE_MAX * (self._budget_s or self._all_s)
-        return self._own_s <= _FURTHER_SHARE * self._all_s
+        all_s = sum(self.spent_s.values())
+        if is_first_round or not all(map(self.survey.was_tried, self.survey.newest)):
+            return self._own_s <= STATES_SHARE_MAX * (self._budget_s or all_s)
+        return self._own_s <= _FURTHER_SHARE * all_s
 
     @property
     def has_states(self) -> bool:
         """Whether the newest recording has more to try."""
-        return not self._survey.is_done
+        return not self.survey.is_done
 
-    def spend(self, seconds: float, own_share: float) -> None:
-        """Note that time has passed, in which this share of the runs were lives and states."""
-        self._own_s += seconds * own_share
-        self._all_s += seconds
+    def spend(self, seconds: float, running: Sequence[Kind]) -> None:
+        """Note that time has passed, which attempts of these kinds have shared."""
+        for kind in running:
+            self.spent_s[CRASH_STATE if kind in OF_RECORDINGS else kind] += seconds / len(running)
 
-    def next_life(self, seed: int, left_s: float) -> tuple[int, Scenario] | None:
-        """Return the run to record now, if any, after the number of those before it."""
+    def next_life(self, number: int, seed: int, left_s: float) -> tuple[int, Attempt] | None:
+        """Return the run to record now, if any, after its turn."""
+        needed_s = 2 * self._life_s
+        if self._lives >= len(self._turns) and not self._only:  # it brings goals, which need time
+            needed_s = max(needed_s, self._own_s / max(1, self._lives))
         if self._budget_s and not self._only:
-            left_s = min(left_s, 2 * (_SHARE_MAX * self._budget_s - self._own_s))
-        is_late = left_s < 2 * self._life_s and not (self._only and not self._lives)
+            left_s = min(left_s, 2 * (STATES_SHARE_MAX * self._budget_s - self._own_s))
+        is_late = left_s < needed_s and not (self._only and not self._lives)
         if is_late or not (self._plan and self.has_turn and self._needs_life):
             return None
-        self._lives += 1
-        return self._lives - 1, self._plan.scenario(self._lives - 1, seed)
+        unused = (turn for turn in chain(self._turns, count()) if turn not in self._used)
+        self._used.append(turn := next(unused))
+        scenario, goals = self._plan.scenario(turn, seed), (_goal_of(turn),)
+        return turn, Attempt(number, scenario, is_recorded=True, goals=goals)
 
     def take_life(self, life: Life | None, took_s: float) -> None:
         """Take what a recorded run has left."""
@@ -112,20 +168,33 @@ class StateTurns:
         if life:
             if any(INSTALLED in stage.effects for stage in life.stages):
                 # The draws are varied to get snapshots. One life with other values is enough then.
-                self._first_lives = min(self._first_lives, max(2, self._lives))
+                del self._turns[max(2, self._lives) :]
             self._life_s = took_s
-            self._survey.take(life, goes_further=self._lives > self._first_lives)
+            is_last = not self._missing(self._turns[self._lives :])
+            self.survey.take(life, repeats=is_last, goes_further=self._lives > len(self._turns))
+            self._crashes[self._used[-1]] = self.survey.newest
 
-    def next_state(self) -> StateOrder | None:
+    def next_state(self) -> Attempt | None:
         """Return the state to try now, if any."""
-        order = self._survey.next_order() if self.has_turn else None
-        self._begun += order is not None and order.may_hurry
-        return order
+        order = self.survey.next_order() if self.has_turn else None
+        if order is None:
+            return None
+        self._begun += order.kind == CRASH_STATE
+        return Attempt(1, order.scenario, state=order, goals=order.goals)
 
-    def learn(self, order: StateOrder, shown: Shown) -> None:
-        """Take the outcome of a state."""
-        self._survey.learn(order, shown)
+    def _missing(self, turns: Sequence[int]) -> list[str]:
+        """Return the recordings of these turns that neither tonight nor an earlier night has."""
+        names = [_goal_of(turn) for turn in turns if turn not in self._crashes]
+        return [name for name in names if name not in self._earlier]
+
+    @property
+    def _lives(self) -> int:
+        return len(self._used)
+
+    @property
+    def _own_s(self) -> float:
+        return self.spent_s[RECORDING] + self.spent_s[CRASH_STATE]
 
     @property
     def _needs_life(self) -> bool:
-        return self._survey.is_done and self._lives == self._lives_taken
+        return self.survey.is_done and self._lives == self._lives_taken

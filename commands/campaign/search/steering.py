@@ -32,7 +32,8 @@ from typing import Final
 import msgspec
 
 from cluster.worlds.tape import Stream
-from commands.campaign.search.attempt import Attempt, How
+from commands.campaign.judge.run_record import How
+from commands.campaign.search.attempt import Attempt
 from harness.records.coverage import Cell
 from harness.scenario import Scenario
 

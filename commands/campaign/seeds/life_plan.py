@@ -20,13 +20,14 @@ from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.run.episode_facts import ENTRY
 from harness.list_entries import entry_name, target_name
 from harness.scenario import At, Drawn, FaultEntry, Scenario
-from nemesis.episodes.everyday import SNAPSHOT_TRANSFER
 from nemesis.episodes.life import CATCHING_UP, LIFE, STAGE, stages_for
+from nemesis.episodes.listed_faults import SNAPSHOT_TRANSFER
 from nemesis.episodes.schedule import EPISODES, Scope, Steps
 from nemesis.episodes.steps import EPISODE
 from workloads.exact import EXACT
 from workloads.resuming import RESUMABLE
 
+CHOSEN_FAULTS: Final = "they and the list of faults need a search without --nemesis or --scenario"
 _FIRST_LIVES_MAX: Final = 3
 _RATE_HZ, _WAITING_HZ = 40.0, 20.0
 """The steps ask for the bursts that they need. Each further operation slows all later states."""
@@ -80,22 +81,24 @@ class LifePlan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def plan_lives(given: Scenario, system: System, workloads: Collection[str]) -> LifePlan | None:
-    """Return the lives for a search of `workloads`; None unless it kills a local cluster."""
-    is_cluster = given.nodes > 1 and not is_application(system)
-    if (
-        given.world != "local"
-        or given.faults
-        or not is_cluster
-        or not draws_its_kind(given, system)
-    ):
+    """Return the lives for a search of `workloads`; None unless it draws faults for a cluster."""
+    if given.faults or given.nodes == 1 or is_application(system) or EXACT in given.options:
         return None
-    searched = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=LIFE))
-    scope = episode_scope(resolve(searched, system))
-    if "kill" not in scope.verbs or EXACT in given.options:
-        return None
+    scope = Scope(nodes=(), verbs=())
+    if draws_its_kind(given, system):
+        searched = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=LIFE))
+        scope = episode_scope(resolve(searched, system))
     usable = [name for name in RESUMABLE if name in workloads]
-    obstacle = "" if usable else f"they need one of the workloads {', '.join(RESUMABLE)}"
-    if services_of(system) or containers_of(system):
-        obstacle = "further services and containers are not recorded"
+    obstacles = {
+        "they and the list of faults need a system with one version": len(system.versions) > 1,
+        CHOSEN_FAULTS: not scope.verbs,
+        "further services and containers are not recorded": bool(
+            services_of(system) or containers_of(system)
+        ),
+        f"they need the world local, and this is {given.world}": given.world != "local",
+        "they need kill among the system's faults": "kill" not in scope.verbs,
+        f"they need one of the workloads {', '.join(RESUMABLE)}": not usable,
+    }
+    obstacle = next((words for words, holds in obstacles.items() if holds), "")
     draws = {name: values for name, values in system.draws.items() if name not in given.options}
     return LifePlan(given=given, scope=scope, workloads=usable, draws=draws, obstacle=obstacle)

@@ -26,8 +26,7 @@ from commands.campaign.systems.faults import episode_scope, everyday_list, plann
 from commands.campaign.systems.joint_scenarios import with_workloads
 from commands.campaign.systems.options import VALUE_BYTES
 from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.run.episode_facts import LARGE_TRANSFER
-from harness.list_entries import entry_name, fault_and_place, target_and_fault
+from harness.list_entries import entry_name
 from harness.scenario import (
     ALL_NEMESES,
     NO_NEMESIS,
@@ -39,14 +38,9 @@ from harness.scenario import (
     workloads_in,
 )
 from nemesis.catalogue import nemeses_in
-from nemesis.episodes.everyday import (
-    EVERYDAY,
-    FIRST_POWER_LOSS,
-    Seen,
-    beside_crash_states,
-    is_after_first_start,
-    needs_transfer,
-)
+from nemesis.episodes.entry_order import beside_crash_states
+from nemesis.episodes.everyday import EVERYDAY, Seen
+from nemesis.episodes.listed_faults import FIRST_POWER_LOSS, LARGE_STATE, fault_of, needs_transfer
 from nemesis.episodes.program_schedule import MESSAGES, possible_openings
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
@@ -101,8 +95,6 @@ get one, or their queue would outlast the timeouts.
 """
 TRIAL_HZ, TRIAL_S = 50.0, 2.0
 """The rate of each workload in a trial, and the time in which most systems begin to serve."""
-TRIAL_TIMEOUTS: Final = {"recovery_timeout_s": 8.0, "final_timeout_s": 8.0}
-"""It has no fault to recover from, and a workload that never works must not use up the budget."""
 
 
 class Place(NamedTuple):
@@ -179,7 +171,6 @@ def plan_trial(given: Scenario) -> Scenario:
         concurrency=max(2, given.nodes),
         rate=TRIAL_HZ * len(workloads_in(given.workload)),
         time_limit_s=TRIAL_S,
-        options={**TRIAL_TIMEOUTS, **given.options},
         drawn=Drawn(kind=TRIAL, waiting_rate=WAITING_HZ),
     )
 
@@ -326,7 +317,7 @@ def _entries(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
         if cost_s <= seconds or not taken:
             taken.append(entry)
             seconds -= cost_s
-    return tuple(sorted(taken, key=lambda entry: not is_after_first_start(entry)))
+    return tuple(sorted(taken, key=lambda entry: fault_of(entry) is not FIRST_POWER_LOSS))
 
 
 def _entry_seconds(plan: Scenario, system: System, place: Place) -> float:
@@ -421,8 +412,7 @@ def _with_settings(plan: Scenario, system: System, draw: Stream, place: Place) -
     if any(map(needs_transfer, plan.drawn.entries)):
         options = drawn_together(system.draws, place.transfer_turn)
     habit = "" if plan.kind == kinds.CRASH else pick(draw, "", "", "large", "slow")
-    faults = [fault_and_place(target_and_fault(entry)[1])[0] for entry in plan.drawn.entries]
-    if LARGE_TRANSFER in faults:
+    if LARGE_STATE in map(fault_of, plan.drawn.entries):
         options["value_bytes"] = LARGE_STATE_VALUE_BYTES
         plan = replace(plan, rate=min(plan.rate, LARGE_VALUES_HZ))
     elif plan.kind == kinds.DAMAGE or (habit == "large" and plan.kind != kinds.FULL_SPEED):

@@ -24,7 +24,7 @@ from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.project.extensions import add_project, project_folders
 from commands.campaign.run.cutting_off import OutOfTime, cutting_off
 from commands.campaign.run.evidence import ERROR_FILE
-from commands.campaign.run.executor import STOP_S, Outcome, executor_for
+from commands.campaign.run.executor import STOP_S, CallEnd, executor_for
 from commands.campaign.run.interrupts import deferring_interrupts, interruptible, is_interrupted
 from commands.campaign.run.storing import command_of
 from commands.campaign.shrink.first_guesses import blamed_scenarios, clue_of, cut_scenario
@@ -193,7 +193,7 @@ class _Shrinking:
             stores_failure=stores_failure,
         )
 
-    def _note(self, outcomes: list[Outcome]) -> None:
+    def _note(self, outcomes: list[CallEnd]) -> None:
         for outcome in outcomes:
             tally, began_s = outcome.task
             self.is_interrupted |= isinstance(outcome.error, KeyboardInterrupt)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from cluster.node_names import OWN, service_of
 from cluster.systems.compose.deployment import containers_of
@@ -10,11 +10,9 @@ from cluster.systems.compose.programs import is_database
 from cluster.systems.dependency import Dependency
 from cluster.systems.services import has_client, is_worker, kind_of, services_of, tells_leader
 from cluster.systems.system import System
-from nemesis.episodes import everyday
-from nemesis.episodes.everyday import Entry, Fault, Seen, Target
+from nemesis.episodes.entry_order import cheapest_first, entries_of
+from nemesis.episodes.everyday import Entry, Seen, Target
 from nemesis.episodes.schedule import Scope
-
-ROLES = ("follower", "leader")
 
 
 def is_application(system: System) -> bool:
@@ -24,62 +22,21 @@ def is_application(system: System) -> bool:
 
 def list_for(system: System, scopes: Iterable[Scope], settle_s: float, seen: Seen) -> list[Entry]:
     """Return the entries for the services with these `scopes`, in the order of a search."""
-    entries: list[Entry] = []
-    for scope in scopes:
-        kind = kind_of(system, service_of(scope.nodes[0]))
-        is_dependency = is_of_dependency(system, scope.nodes[0])
-        service = Target(scope, is_dependency, has_client(kind), is_worker(kind))
-        faults = [one for one in _faults_of(system, service) if service.allows(one)]
-        targets = [service]
-        if scope.tells_leader and len(scope.nodes) > 1 and not is_dependency:
-            targets = [service._replace(role=role) for role in ROLES]
-        for fault in faults:
-            hit = [service] if fault in everyday.OF_ALL_NODES else targets
-            hit = hit[:1] if fault in everyday.OF_FOLLOWERS else hit
-            entries += [Entry(target, fault, settle_s) for target in hit]
-        for target in () if is_dependency else targets:
-            entries += everyday.entries_at_places(target, seen)
-    return everyday.cheapest_first(entries)
+    targets = [_target(system, scope) for scope in scopes]
+    return cheapest_first([entry for one in targets for entry in entries_of(one, settle_s, seen)])
 
 
-def _faults_of(system: System, service: Target) -> Iterator[Fault]:
-    """Yield the faults that a service gets wherever it may be."""
-    is_own = service_of(service.scope.nodes[0]) == OWN
-    is_cluster = is_own and len(service.scope.nodes) > 1 and not is_application(system)
-    has_peers = service.is_worker and len(service.scope.nodes) > 1
-    for fault in everyday.OF_DEPENDENCIES if service.is_dependency else everyday.OF_OWN_SERVICES:
-        yield everyday.PAUSE_AMONG_PEERS if has_peers and fault == everyday.LONG_PAUSE else fault
-    if is_own:
-        yield everyday.BURST
-    if service.is_dependency:
-        return
-    if not service.is_worker:  # others may depend on it all the same
-        yield from (everyday.POWER_LOSS, everyday.FIRST_POWER_LOSS)
-        if is_cluster or not is_own:
-            yield everyday.PARTITION
-    yield from (everyday.IDLE_RESTARTS, everyday.WRONG_CLOCK)
-    if service.scope.maintenance:
-        yield everyday.MAINTENANCE
-    if is_application(system):
-        yield everyday.LONG_OUTAGE
-    if is_cluster:
-        yield everyday.MISSED_WRITES
-    if is_own:
-        yield from _of_a_store(system, service.scope, is_cluster=is_cluster)
-
-
-def _of_a_store(system: System, scope: Scope, *, is_cluster: bool) -> Iterator[Fault]:
-    """Yield the faults that test replays, rollbacks and snapshots."""
-    if system.on_old_disk:
-        yield everyday.OLD_DISK
-    if is_cluster:
-        yield from (everyday.REPLAY, everyday.CLOCK_WAS_AHEAD)
-    if is_cluster and scope.fails_over:
-        yield everyday.SNAPSHOT_TRANSFER
-    if is_cluster and scope.starts_in_parts:
-        yield everyday.MEMBER_IS_OUT
-    if system.majority_serves and len(scope.nodes) > 2:
-        yield everyday.MINORITY_IS_DOWN
+def _target(system: System, scope: Scope) -> Target:
+    service = service_of(scope.nodes[0])
+    kind, is_dependency = kind_of(system, service), is_of_dependency(system, scope.nodes[0])
+    return Target(
+        scope,
+        is_dependency=is_dependency,
+        has_clients=has_client(kind),
+        is_worker=is_worker(kind) and not is_dependency,
+        is_in_application=is_application(system),
+        is_majority_promised=system.majority_serves and service == OWN and not is_dependency,
+    )
 
 
 def is_of_dependency(system: System, node: str) -> bool:

@@ -54,7 +54,7 @@ from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import acceptance_of
 from commands.campaign.systems.known_client import known_methods
 from commands.campaign.systems.node_stacks import NodeStacks
-from commands.campaign.systems.observation import Beside, Observed, observe
+from commands.campaign.systems.observation import Observed, observe
 from commands.campaign.systems.options import name_rule, system_with_options
 from commands.campaign.systems.plan import SystemPlan, all_methods, plan_system
 from commands.campaign.systems.possible_triggers import check_triggers
@@ -64,7 +64,7 @@ from commands.campaign.systems.services import check_services
 from commands.campaign.systems.stack_notes import how_to_separate, limits_of
 from commands.campaign.systems.versions import running_versions
 from commands.campaign.systems.watching import seen_in_short_run, watches_judged_runs
-from harness.checkers.run.cut_off import longest_wait
+from harness.checkers.run.cut_off import WAITED, longest_wait
 from harness.errors import UserMistake
 from harness.records.stuck_nodes import SeenNode, with_waits
 from harness.runner.test import triggers_of
@@ -203,20 +203,18 @@ def execute_system(
     folder: RunFolder,
     reach: SshAccess | None = None,
     *,
-    beside: Beside | None = None,
     system: System | None = None,
     carry_out: Callable[[ResolvedRun, RunFolder, str], Finished] | None = None,
 ) -> Finished:
     """Run `scenario` in real time. Raises RunFailed with the end of a node's log, and UserMistake.
 
-    `beside` begins with the load, and the nodes run until it has ended. For `system` see `resolve`.
-    `carry_out` takes the place of `run_and_judge`.
+    For `system` see `resolve`. `carry_out` takes the place of `run_and_judge`.
     """
     run = resolve(store_scenario(scenario, folder), system)
     seen = seen_in_short_run(run)
     opened, began_ns = OpenedFiles(can_watch=watches_judged_runs(run)), time.time_ns()
     with closing(opened):
-        carry_out = carry_out or partial(run_and_judge, reach=reach, beside=beside)
+        carry_out = carry_out or partial(run_and_judge, reach=reach)
         finished = carry_out(run, folder, opened.file)
     if scenario.world == "local" and not deployment_in(run.system):
         finished.results["environment"] |= hashes_of_programs(finished.used)
@@ -237,16 +235,11 @@ def hashes_of_programs(used: Used) -> dict[str, str]:
 
 
 def run_and_judge(
-    run: ResolvedRun,
-    folder: RunFolder,
-    opened: str,
-    *,
-    reach: SshAccess | None,
-    beside: Beside | None,
+    run: ResolvedRun, folder: RunFolder, opened: str, *, reach: SshAccess | None
 ) -> Finished:
     """Carry out `run` in real time. Its nodes list what they open in `opened`."""
     world = partial(real_world, run, folder.path, reach, opened)
-    return judge_system(run, *observe_in_real_time(run, folder, world, beside=beside))
+    return judge_system(run, *observe_in_real_time(run, folder, world))
 
 
 def observe_in_real_time(
@@ -309,6 +302,8 @@ def judge_system(
     )
     if observed.spent_ms and plan.scenario.kind:
         finished.results["facts"][SPENT] = observed.spent_ms
+    if observed.wait and not (observed.is_cut_off or plan.scenario.simulated):
+        finished.results["facts"][WAITED] = round(observed.wait.duration_ns / 1e9, 1)
     checkers = finished.results["checkers"]
     if plan.scenario.workload == "counter" and "counter" in checkers:
         checkers["linearizable"] = {**checkers["counter"], "evidence": [], "same_as": "counter"}

@@ -18,7 +18,7 @@ from commands.campaign.run.shared_plan import (
     random_packages,
     with_ending,
 )
-from commands.campaign.systems.everyday_list import ROLES, list_for
+from commands.campaign.systems.everyday_list import list_for
 from commands.campaign.systems.fault_choice import VERB_OF_NEMESIS, check_faults
 from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import at_services, further_scopes, last_episodes
@@ -28,9 +28,11 @@ from harness.list_entries import entry_name, fault_and_place, target_and_fault, 
 from harness.runner.client import Nemesis
 from harness.scenario import ALL_NEMESES, Drawn, Scenario, workloads_in
 from nemesis.catalogue import nemeses_in, strikes_of
+from nemesis.episodes.entry_order import ROLES
 from nemesis.episodes.entry_steps import everyday_episodes
-from nemesis.episodes.everyday import EVERYDAY, Entry, Seen, is_after_first_start
+from nemesis.episodes.everyday import EVERYDAY, Entry, Seen
 from nemesis.episodes.first_power import services_hit
+from nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of
 from nemesis.episodes.program_schedule import (
     MESSAGES,
     OPENINGS,
@@ -117,8 +119,8 @@ def _closing(run: ResolvedRun, scope: Scope) -> Generatorish:
 def untrusted_nodes(run: ResolvedRun) -> frozenset[str]:
     """Return the nodes from which a fault of `run` is to take the files of their first start."""
     scenario = run.scenario
-    entries = () if scenario.faults else filter(is_after_first_start, scenario.drawn.entries)
-    services = {target_and_fault(entry)[0] for entry in entries}
+    entries = () if scenario.faults else scenario.drawn.entries
+    services = {target_and_fault(one)[0] for one in entries if fault_of(one) is FIRST_POWER_LOSS}
     for fault in scenario.faults:
         if fault.f == EPISODE:
             services |= services_hit(fault.value, run.nodes)

@@ -30,19 +30,22 @@ from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import naming_the_port
 from commands.campaign.systems.stack_notes import RESTART_PORTS, UNCHECKED
 from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.cut_off import Wait
+from harness.checkers.run.cut_off import Wait, longest_wait
 from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH, TRUSTED_FILES
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.history.operation import NEMESIS, Operation
 from harness.runner.interpreter import run as interpret
+from harness.runner.node_states import note_first_states
 from harness.scenario import TRIAL
 from harness.store import RunFolder
 from workloads import antithesis
 
 Beside = Callable[[SystemWorld], Coroutine[Any, Any, None]]
 
+_WAITS_EVERY_S = 2.0
+"""Each look reads the whole history."""
 OF_EARLY_CHECKS = (
     "harness.runner.early_failure",
     "harness.checkers.linearizable.compiled_search",
@@ -72,7 +75,7 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     """What its faults could not do on these hosts."""
     is_cut_off: bool = False
     wait: Wait | None = None
-    """If it was cut off: the nodes that the world was waiting for."""
+    """If it was cut off: the nodes that the world was waiting for. Otherwise its longest wait."""
     overdue: str = ""
     """If it was cut off: the acknowledged work that was not done."""
     spent_ms: dict[str, int] = {}
@@ -98,6 +101,7 @@ def observe(
     scenario = run.scenario
     methods: set[str] = set()
     is_cut_off, wait, is_up = False, None, False
+    waits: list[Wait] = []
 
     async def main() -> None:
         nonlocal wait, is_up
@@ -108,8 +112,13 @@ def observe(
             methods.update(await _client_methods(world))
             is_up = True
             plan = plan_system(run, tape, methods, world.first_start_ns, signals=world.signals)
-            plan = resume(plan, journal) if resume else plan
+            if resume:
+                plan = resume(plan, journal)
+            else:
+                await note_first_states(world, plan.settings.replicas)
             planned(plan)
+            if may_be_cut() and not scenario.simulated:
+                world.spawn(_note_waits(world, journal, waits))
             await _carry_out(run, plan, world, journal, folder=folder, tape=tape, beside=beside)
         finally:
             wait = _wait_of(world) if is_up else Wait("the first start", world.now_ns())
@@ -140,7 +149,7 @@ def observe(
         commands=noted_commands(world.system),
         not_honoured=_limits_of_faults(world),
         is_cut_off=is_cut_off,
-        wait=wait,
+        wait=wait if is_cut_off else max(waits, key=lambda one: one.duration_ns, default=None),
         overdue=_overdue_work(world) if is_cut_off else "",
         spent_ms=world.signals.spent.totals_ms(world.first_start_ns)
         if is_up and not scenario.simulated
@@ -237,6 +246,13 @@ async def _watch_the_time(world: SystemWorld) -> None:
     while not is_cut():  # noqa: ASYNC110 - a signal handler or another thread may ask for the cut
         await asyncio.sleep(LOOK_S)
     world.end_early(OutOfTime())
+
+
+async def _note_waits(world: SystemWorld, journal: Journal, waits: list[Wait]) -> None:
+    """Measure the usual waits just as that of a run which is cut off."""
+    while True:
+        await asyncio.sleep(_WAITS_EVERY_S)
+        waits += filter(None, [longest_wait(journal.operations, world.now_ns(), _wait_of(world))])
 
 
 def _wait_of(world: SystemWorld) -> Wait | None:

@@ -12,12 +12,13 @@ from cluster.worlds.system.abilities import abilities
 from commands.campaign.systems.faults import faults_left_out
 from harness.checkers.run.assertions import never_met
 from harness.checkers.run.crash_facts import in_vain, kinds_without_effect, struck_kinds
-from harness.checkers.run.episode_facts import ENTRIES_MISSED, INSTALLED, OVERDUE, TRANSFER
+from harness.checkers.run.episode_facts import ENTRIES_MISSED, INSTALLED, OVERDUE
 from harness.checkers.run.exit_codes import never_ended
 from harness.checkers.run.fault_effects import WRITES_TORN
 from harness.fault_names import (
     listed_faults,
 )
+from harness.list_entries import TRANSFER
 from harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
 from nemesis.episodes.schedule import EPISODES
 from workloads.on_systems import ON_SYSTEMS

@@ -17,6 +17,7 @@ from commands.campaign.run.store_check import check_store
 from commands.campaign.run.timestamps import start_time_now
 from commands.campaign.subjects.known_names import known
 from commands.cli.exit_codes import exit_for
+from commands.cli.headline import headline
 from commands.cli.options import (
     Request,
     bug_option,
@@ -29,7 +30,6 @@ from commands.cli.options import (
 from commands.cli.output import print_result
 from commands.cli.progress import progress
 from commands.cli.workload_list import WorkloadCommand
-from harness.checkers.checker import verdict_word
 from harness.checkers.invariant_names import name_of
 from harness.errors import UserMistake
 from harness.scenario import Scenario, check_names
@@ -181,9 +181,8 @@ def _describe_crashes(explored: Schedules, scenario: Scenario, run: str) -> str:
         f"up to {counted(explored.occurrences, 'pass', 'passes')} of each: {steps}"
     )
     both, one, none = (explored.struck[crashed] for crashed in (2, 1, 0))
-    run_name = f"{scenario.workload}, seed {scenario.seed}"
     lines = [
-        f"{verdict_word(explored.valid).upper()}  {run_name}: {tried}, {result}",
+        headline(explored.valid, f"{scenario.workload}, seed {scenario.seed}", tried, result),
         f"  {scope}",
         f"  both nodes crashed in {both:,} schedules, one in {one:,}, none in {none:,}",
     ]
@@ -222,7 +221,7 @@ def _describe_images(covered: ImageCoverage, scenario: Scenario, bound: int) -> 
         f"up to {covered.choices_max} unsynced sectors and directory entries at once"
     )
     lines = [
-        f"{verdict_word(covered.valid).upper()}  {scenario.workload}, seed {scenario.seed}: {what}",
+        headline(covered.valid, f"{scenario.workload}, seed {scenario.seed}", what),
         f"  {where}",
         f"  every combination of {covered.complete} passes{bounded}",
     ]

@@ -17,13 +17,14 @@ from harness.history.operation import COMPARE, NEMESIS, WRITE_AGAIN, Operation
 BUDGET: Final = "budget"
 """The checker that the results of such a run name."""
 WAITED: Final = "waited_s"
-"""Its fact: for how long the run had been waiting, without a fault, when it was cut off."""
+"""Its fact: for how long the run had been waiting, without a fault, when it was cut off. A run
+that has come to its end in a search has its longest wait there.
+"""
 OVERDUE_WORK: Final = "overdue_work"
 """Its fact for acknowledged work that had long been undone then, in words."""
 
 STUCK_MIN_S: Final = 10.0
-STUCK_STARTS: Final = 10
-"""A wait of so many first starts, and at least `STUCK_MIN_S`, is no ordinary recovery."""
+"""A shorter wait is an ordinary recovery, whatever other runs need."""
 
 _SECOND_NS: Final = 1_000_000_000
 _AWAITED: Final = {
@@ -40,11 +41,6 @@ class Wait(NamedTuple):
 
     what: str
     duration_ns: int
-
-
-def is_stuck(waited_s: float, first_start_s: float) -> bool:
-    """Return whether a wait is too long for a system whose first start took `first_start_s`."""
-    return waited_s >= max(STUCK_MIN_S, STUCK_STARTS * first_start_s)
 
 
 def longest_wait(history: Sequence[Operation], now_ns: int, known: Wait | None) -> Wait | None:

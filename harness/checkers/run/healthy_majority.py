@@ -1,5 +1,6 @@
 """The times in which faults keep a minority out, and leave all other nodes alone. Pure."""
 
+from collections import deque
 from collections.abc import Collection, Iterable, Iterator
 from math import inf
 from typing import Final, NamedTuple
@@ -70,6 +71,19 @@ def undisturbed(
     return tuple(node for node in healthy if node not in marked)
 
 
+def takes_part(
+    node: str, times_ns: Iterable[int], events: Iterable[Event], members: Collection[str]
+) -> bool:
+    """Return whether, at one of these ascending times, no fault kept `node` from its peers."""
+    faults, coming = _InForce(), deque(events)
+    for time_ns in times_ns:
+        while coming and coming[0].at_ns <= time_ns:
+            faults.see(coming.popleft())
+        if not faults.touches(node) or node in faults.healthy_majority(members):
+            return True
+    return False
+
+
 class _InForce:
     def __init__(self) -> None:
         self.down: set[str] = set()
@@ -88,6 +102,10 @@ class _InForce:
         marked = {node for node, name in self._others if name in _LASTING_MARKS}
         self._undo("", (*_LASTING_MARKS, "hold", "disk-keep"))
         return marked
+
+    def touches(self, node: str) -> bool:
+        cut = {end for link in self._cut for end in link.split(">")}
+        return node in {*self.down, *self._paused, *cut}
 
     def see(self, event: Event) -> None:
         if isinstance(event, Started):

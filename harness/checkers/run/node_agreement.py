@@ -6,6 +6,7 @@ the keys that still differ.
 """
 
 import reprlib
+import zlib
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import pairwise, takewhile
@@ -14,8 +15,10 @@ from typing import Any, Final, NamedTuple
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, obstructed, untested
 from harness.checkers.run.episode_facts import INSTALLS
+from harness.checkers.run.healthy_majority import takes_part
 from harness.checkers.run.replica_outlook import AFTERWARDS, outlook
 from harness.checkers.run.replica_past import crashes_between, gone_through, removed
+from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Tick, Traits
 from harness.history.joint import plain_name, workload_of
 from harness.history.operation import COMPARE, NEMESIS, Operation
@@ -29,6 +32,8 @@ REORDERED, WITHOUT_INSTALL = "is_reordered", "without_install"
 """Those for lists that differ in their order, and for the nodes that have restarted and got no
 snapshot since. The second is missing where nothing tells that.
 """
+DIGEST, UNCHANGED = "digest", "is_unchanged"
+"""Those for what the first node holds, and for nodes that hold the same as before all writes."""
 AGREED, REPLAYS = "replicas agreed", "replays changed nothing"
 
 _ACCUMULATING: Final = {"append": "txn", "counter": "add", "queue": "enqueue", "bank": "transfer"}
@@ -43,6 +48,7 @@ _OTHER_ORDER = (
     "in another order, in {comparisons_in_other_order} of {comparisons:comparison}; "
     "sort the list, or return it inside a table if order counts"
 )
+_CHANGING_STATE = ("comparisons_without_change", "a local_state that changes with the writes")
 _NEVER_EQUAL = (
     "the nodes kept changing while no client wrote, and were never equal: let local_state leave "
     "out what changes by itself, or turn that work off"
@@ -67,6 +73,12 @@ def differences(states: Mapping[str, Any]) -> dict[str, Any]:
     found = {"keys": len(keys), "differing": len(differing), "held": held}
     orders = {(*map(str, state),) for state in states.values() if isinstance(state, list)}
     return {**found, REORDERED: True} if len(orders) > 1 and not differing else found
+
+
+def digest_of(states: Mapping[str, Any]) -> int:
+    """Return a checksum of the first of these states, in whichever order it is told."""
+    table = _table(next(iter(states.values()), {}))
+    return zlib.crc32(ascii(sorted(table.items())).encode())
 
 
 def differ_at_rest(found: Mapping[str, Any]) -> bool:
@@ -106,6 +118,11 @@ class _Comparison(NamedTuple):
         """Empty nodes prove nothing, and neither does a single one."""
         return not self.found["differing"] and self.found["keys"] > 0 and len(self.nodes) > 1
 
+    @property
+    def could_have_differed(self) -> bool:
+        """Whether the nodes agree on something that has changed with the writes."""
+        return self.has_agreed and UNCHANGED not in self.found
+
 
 class NodeAgreement:
     """Reports the nodes that hold something else than most do."""
@@ -121,6 +138,7 @@ class NodeAgreement:
                 AGREED,
                 "{comparisons:comparison}",
                 caveat="{comparisons_after_a_write} after a write",
+                needs=(_CHANGING_STATE,),
                 doubts=(_OTHER_ORDER,),
             ),
             Tick(
@@ -128,6 +146,7 @@ class NodeAgreement:
                 "{replays_compared:restart} after a crash",
                 caveat="{replays_after_installs} after an install",
                 needs=(
+                    _CHANGING_STATE,
                     ("replays_of_overwrites", "append or counter"),
                     ("replays_without_hint", "snapshot_received"),
                     ("replays_hidden_by_installs", "a restart without an install"),
@@ -145,8 +164,8 @@ class NodeAgreement:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its ticks, and ``nodes_compared``."""
         made = [*self._comparisons(run)]
-        accumulating_ns = (one.time_ns for one in run.history if self._accumulates(one))
-        facts = _facts(made) | _replays(made, run, next(accumulating_ns, None))
+        accumulating_ns = [one.time_ns for one in run.history if self._accumulates(one)]
+        facts = _facts(made) | _replays(made, run, accumulating_ns)
         for place, one in enumerate(made):
             if differ_at_rest(one.found):
                 found = self._finding(made, place, run)
@@ -240,22 +259,23 @@ def _first_keys(held: Mapping[str, Mapping[str, str]], odd: str, usual: str) -> 
 
 
 def _facts(made: Sequence[_Comparison]) -> dict[str, int]:
-    agreed = [one for one in made if one.has_agreed]
+    agreed = [one for one in made if one.could_have_differed]
     return {
         "nodes_compared": len(made[-1].nodes) if made else 0,
         "keys_compared": made[-1].found["keys"] if made and len(made[-1].nodes) > 1 else 0,
         "comparisons": len(agreed),
+        "comparisons_without_change": sum(one.has_agreed for one in made) - len(agreed),
         "comparisons_after_a_write": sum(bool(one.found.get(NUDGED)) for one in agreed),
         "comparisons_in_other_order": sum(REORDERED in one.found for one in agreed),
     }
 
 
-def _replays(made: Sequence[_Comparison], run: Run, accumulating_ns: int | None) -> dict[str, int]:
+def _replays(made: Sequence[_Comparison], run: Run, accumulating_ns: list[int]) -> dict[str, int]:
     """Count the restarts at which a second apply would have shown, and the others by their reason.
-    From `accumulating_ns` on, the log has an entry that is no overwrite.
+    At `accumulating_ns`, writes were acknowledged that are no overwrites.
     """
     facts = Counter(replays_compared=0, replays_after_installs=0)
-    agreed = [one for one in made if one.has_agreed]
+    agreed = [one for one in made if one.could_have_differed]
     for before, now in pairwise([_Comparison(0, {}), *agreed]):
         crashed = crashes_between(before.time_ns, now.time_ns, run)
         # Nodes that have crashed too, or have copied the state of such, may share a mistake.
@@ -264,7 +284,15 @@ def _replays(made: Sequence[_Comparison], run: Run, accumulating_ns: int | None)
             continue
         for node in filter(crashed.__contains__, now.nodes):
             reasons = []
-            if accumulating_ns is None or crashed[node] < accumulating_ns:
+            # It has got such a write if it was there at that time, or has caught up since.
+            earlier_ns = [time_ns for time_ns in accumulating_ns if time_ns <= crashed[node]]
+            has_caught_up = any(
+                earlier_ns and earlier_ns[0] <= one.time_ns <= crashed[node] and node in one.nodes
+                for one in agreed
+            )
+            if not (
+                has_caught_up or takes_part(node, earlier_ns, rare_events(run.trace), now.nodes)
+            ):
                 reasons.append("replays_of_overwrites")
             if WITHOUT_INSTALL not in now.found:
                 reasons.append("replays_without_hint")

@@ -5,7 +5,7 @@ of the workloads find those that are lost.
 from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.node_names import is_majority
 from cluster.trace import Started, Stopped
@@ -17,6 +17,11 @@ from harness.history.operation import NEMESIS, READ_BACK, Operation
 from harness.history.promised import is_call
 
 SURVIVED: Final = "synced writes survived"
+
+
+class _Loss(NamedTuple):
+    at_ns: int
+    nodes: set[str]
 
 
 class SyncedWrites:
@@ -51,7 +56,7 @@ class SyncedWrites:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its tick."""
         off: set[str] = set()
-        losses_ns = []
+        losses: list[_Loss] = []
         for event in rare_events(run.trace):
             if isinstance(event, Started):
                 off.discard(event.node)
@@ -59,14 +64,16 @@ class SyncedWrites:
                 was_majority = is_majority(off, self._nodes)
                 off |= {event.node} & {*self._nodes}
                 if is_majority(off, self._nodes) and not was_majority:
-                    losses_ns.append(event.at_ns)
+                    losses.append(_Loss(event.at_ns, set()))
+                if is_majority(off, self._nodes):
+                    losses[-1].nodes.update(off)
         writes = 0
-        if self._is_built_in and losses_ns:
+        if self._is_built_in and losses:
             by_workload = defaultdict(list)
             for operation in filter(self._counts, run.history):
                 by_workload[workload_of(operation.f)].append(operation)
-            writes = sum(_read_back(events, losses_ns) for events in by_workload.values())
-        facts = {"writes_before_power_losses": writes, "power_losses_of_majorities": len(losses_ns)}
+            writes = sum(_read_back(events, losses) for events in by_workload.values())
+        facts = {"writes_before_power_losses": writes, "power_losses_of_majorities": len(losses)}
         return Verdict(valid=True, facts=facts)
 
     def _counts(self, event: Operation) -> bool:
@@ -77,15 +84,19 @@ class SyncedWrites:
         return is_here and (self._counts_transfers or plain_name(event.f) != "transfer")
 
 
-def _read_back(events: Sequence[Operation], losses_ns: Sequence[int]) -> int:
-    """Count the writes that were acknowledged before a loss, and shown by a read begun after it."""
+def _read_back(events: Sequence[Operation], losses: Sequence[_Loss]) -> int:
+    """Count the writes that were acknowledged before a loss, and shown by a read begun after it.
+
+    Only a node that has lost its power can show that: another may answer from its memory.
+    """
+    losses_ns = [loss.at_ns for loss in losses]
     fresh: Counter[str] = Counter()
     exposed: Counter[str] = Counter()
     invoked_since: set[int] = set()
-    count = losses = 0
+    count = past = 0
     for event in events:
-        if (losses_now := bisect_right(losses_ns, event.time_ns)) > losses:
-            exposed, fresh, losses = exposed + fresh, Counter(), losses_now
+        if (past_now := bisect_right(losses_ns, event.time_ns)) > past:
+            exposed, fresh, past = exposed + fresh, Counter(), past_now
             invoked_since.clear()
         overwrites = plain_name(event.f) in ("write", "cas")
         for item in _written(event) if overwrites else ():
@@ -93,7 +104,7 @@ def _read_back(events: Sequence[Operation], losses_ns: Sequence[int]) -> int:
         if event.type == "invoke":
             invoked_since.add(event.process)
             continue
-        if exposed and event.process in invoked_since:
+        if exposed and event.process in invoked_since and event.node in losses[past - 1].nodes:
             count += sum(exposed.pop(item, 0) for item in _shown(event, exposed))
         fresh.update(_written(event))
     return count

@@ -21,12 +21,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.run.executor import Executor, Outcome
+from commands.campaign.run.executor import CallEnd, Executor
 from commands.campaign.run.worker_process import WorkerDied
 from commands.campaign.search import job, loop, many_seeds, runner
+from commands.campaign.search.attempt_result import result_of
 from commands.campaign.search.determinism_check import NotDeterministic
 from commands.campaign.search.planner import Planner, SearchMode
-from commands.campaign.search.run_record import result_of
 from commands.cli import search as command
 from harness.checkers.run.shared_data import DISTURBED
 from harness.errors import RunFailed
@@ -103,7 +103,7 @@ class Script(Executor):
             call, task = self.running.popitem()
             run, _ = self._under_way[call]
             self.begun += run.ends != "again"
-            outcomes.append(Outcome(task, error=OutOfTime()))
+            outcomes.append(CallEnd(task, error=OutOfTime()))
         return outcomes
 
     def _ended(self, until_s):
@@ -116,11 +116,11 @@ class Script(Executor):
                 try:
                     if run.ends == "lost":
                         self.begun += 1
-                        outcomes.append(Outcome(task, error=WorkerDied("a worker died")))
+                        outcomes.append(CallEnd(task, error=WorkerDied("a worker died")))
                     else:
-                        outcomes.append(Outcome(task, call()))
+                        outcomes.append(CallEnd(task, call()))
                 except NotDeterministic as error:
-                    outcomes.append(Outcome(task, error=error))
+                    outcomes.append(CallEnd(task, error=error))
         self.now_s = now_s
         return outcomes
 

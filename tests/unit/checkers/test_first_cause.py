@@ -8,8 +8,8 @@ from cluster.reference.encryption.registry import StateStoreRegistry
 from cluster.trace import FalseClaim, Installed, Started, Stopped
 from commands.campaign.nightly.observer import causes_in
 from commands.campaign.reference.simulation import simulate
+from commands.campaign.search.attempt_result import result_of
 from commands.campaign.search.planner import Attempt
-from commands.campaign.search.run_record import result_of
 from commands.cli import main
 from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Run, Verdict

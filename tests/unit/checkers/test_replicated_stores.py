@@ -183,6 +183,41 @@ def test_a_write_is_shown_to_be_synced_only_by_a_later_power_loss_of_a_majority(
     ) * 2
 
 
+@pytest.mark.parametrize(("reader", "writes"), [("n3", 0), ("n1", 1)])
+def test_only_a_node_that_has_lost_its_power_can_show_that_a_write_was_synced(reader, writes):
+    """One that has run all the time may answer from its memory, even if the others never start."""
+    history = [*call(1, "add", 1), *call(4, "read", [1], node=reader)]
+    trace = [stop(2, "n1", "power"), stop(2, "n2", "power"), *[start(3, "n1")] * writes]
+
+    facts = SyncedWrites(NODES).check(run_of(history, trace)).facts
+
+    assert facts["writes_before_power_losses"] == writes
+
+
+def test_a_state_that_has_not_changed_with_the_writes_earns_no_tick():
+    """No comparison of it could have failed."""
+    same = {"is_unchanged": True, "without_install": ["n3"]}
+    history = [*appended(1), episode(compared(2, **same)), episode(compared(9, **same))]
+    verdict = NodeAgreement().check(run_of(history, [stop(4), start(5)]))
+    checkers = {"nodes": {"valid": True, "traits": as_stored(NodeAgreement.traits)}}
+
+    lines = guarantees([{"valid": True, "facts": verdict.facts, "checkers": checkers}])
+
+    assert [line.mark for line in lines] == ["–", "–"]
+    assert all("a local_state that changes with the writes" in line.words for line in lines)
+
+
+@pytest.mark.parametrize(
+    ("cut", "replays"), [("n1>n3 n3>n1 n2>n3 n3>n2", 0), ("n1>n2 n2>n1 n3>n2 n2>n3", 1)]
+)
+def test_a_node_that_was_cut_off_from_every_write_has_nothing_to_replay(cut, replays):
+    """One on the side of the majority has."""
+    history = [*appended(2), episode(compared(9, without_install=["n3"]))]
+    trace = [fault(1, "cut", cut), stop(4), fault(5, "heal", ""), start(5)]
+
+    assert NodeAgreement().check(run_of(history, trace)).facts["replays_compared"] == replays
+
+
 @pytest.mark.parametrize("is_lost", [False, True])
 def test_no_pass_says_that_synced_writes_survived_if_a_loss_was_accepted(is_lost):
     """That line has no checker of its own."""

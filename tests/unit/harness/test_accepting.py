@@ -7,9 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.trace import Repaired, Stopped, WorkLost
-from commands.campaign.search.fact_sums import summed_facts
-from commands.campaign.search.run_record import RunRecord
-from commands.campaign.search.verdict import Demands, judge_search
+from commands.campaign.judge.fact_sums import summed_facts
+from commands.campaign.judge.goals import Goals
+from commands.campaign.judge.run_record import RunRecord
+from commands.campaign.judge.verdict import judge as judge_attempts
 from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.composition import compose_checkers
@@ -178,7 +179,7 @@ def test_a_search_needs_data_that_was_read_back_after_faults(facts, valid):
     masked = RunRecord(1, "unknown", "", {"power_losses": 1}, 0.0, is_masked=True)
     records = [masked, RunRecord(2, True, "", facts, 0.0)]
 
-    assert judge_search(records, Demands(), 1.0).valid == valid
+    assert judge_attempts(Goals(), records, 1.0).valid == valid
     assert summed_facts(records) == facts
 
 

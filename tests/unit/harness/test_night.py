@@ -8,11 +8,11 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from commands.campaign.judge.run_record import RunRecord
 from commands.campaign.nightly import entry as nightly_entry
 from commands.campaign.nightly import entry_budget, shrinking
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.repeating.interface import Conclusion
-from commands.campaign.search.run_record import RunRecord
 from commands.campaign.shrink.descent import CannotShrink
 from commands.cli.nightly_entry import ENTRY_OUTPUT, run_entry
 from harness.checkers.checker import Valid

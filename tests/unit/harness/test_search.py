@@ -12,6 +12,10 @@ from typing import Any
 import msgspec
 import pytest
 
+from commands.campaign.judge.fact_sums import sum_facts
+from commands.campaign.judge.goals import Goals
+from commands.campaign.judge.run_record import RunRecord
+from commands.campaign.judge.verdict import judge
 from commands.campaign.reference import simulation
 from commands.campaign.reference.repeating import replay_run
 from commands.campaign.reference.simulation import simulate
@@ -19,14 +23,11 @@ from commands.campaign.run.cutting_off import cutting_off
 from commands.campaign.search import budget
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.determinism_check import NotDeterministic
-from commands.campaign.search.fact_sums import sum_facts
 from commands.campaign.search.job import run_seeds
 from commands.campaign.search.many_seeds import Search, SearchState, search
 from commands.campaign.search.planner import PLAIN, SearchMode
 from commands.campaign.search.reruns import confirm
-from commands.campaign.search.run_record import RunRecord
 from commands.campaign.search.runner import Order, Runner
-from commands.campaign.search.verdict import Demands, judge_search
 from commands.cli.options import known
 from harness.records.coverage_files import read_coverage
 from harness.run_result import RunResult
@@ -149,13 +150,13 @@ def test_a_search_stops_at_a_failure_and_not_at_a_seed_that_proved_nothing() -> 
         assert all(group.cause.endswith("stimuli: unknown") for group in unknown.causes)
 
 
-def verdict_of(verdicts: list[Any], **demands: Any) -> Any:
+def verdict_of(verdicts: list[Any], **goals: Any) -> Any:
     records = [RunRecord(0, valid, "", {"reads": 1}, 0.0) for valid in verdicts]
-    return judge_search(records, Demands(**demands), 1.0).valid
+    return judge(Goals(**goals), records, 1.0).valid
 
 
 @pytest.mark.parametrize(
-    ("demands", "valid"),
+    ("goals", "valid"),
     [
         ({"facts": {"reads": 2}, "guarantees": {"reads": "reading"}}, True),
         ({"facts": {"reads": 3}}, "unknown"),
@@ -164,10 +165,10 @@ def verdict_of(verdicts: list[Any], **demands: Any) -> Any:
         ({"untested_workloads": ["set"]}, "unknown"),
     ],
 )
-def test_valid_seeds_pass_only_if_they_meet_the_demands_together(demands, valid) -> None:
+def test_valid_seeds_pass_only_if_they_meet_the_demands_together(goals, valid) -> None:
     """A failure needs none of them, and no seeds at all are no pass."""
-    assert verdict_of([True, True], **demands) == valid
-    assert (verdict_of([False], **demands), verdict_of([])) == (False, "unknown")
+    assert verdict_of([True, True], **goals) == valid
+    assert (verdict_of([False], **goals), verdict_of([])) == (False, "unknown")
 
 
 def test_facts_of_any_shape_can_be_summed() -> None:

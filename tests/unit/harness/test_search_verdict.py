@@ -7,29 +7,30 @@ from msgspec.structs import replace
 
 from cluster.trace import Stopped
 from cluster.worlds.errors import SETUP_TIMED_OUT
-from commands.campaign.search import reruns
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.fact_sums import summed_facts
-from commands.campaign.search.reruns import can_confirm, second_try
-from commands.campaign.search.run_record import (
+from commands.campaign.judge.fact_sums import summed_facts
+from commands.campaign.judge.goals import Goal, Goals
+from commands.campaign.judge.run_record import (
     COUNTED,
+    CRASH_STATE,
     CUT_OFF,
     ERROR,
     LATE,
     NOT_STARTED,
+    RECORDING,
     REPLACED,
     TRIAL,
     UNCHECKED,
     RunRecord,
-    result_of,
-    without_results,
 )
-from commands.campaign.search.verdict import Demands, judge_search
+from commands.campaign.judge.verdict import judge
+from commands.campaign.search import reruns
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.attempt_result import result_of, without_results
+from commands.campaign.search.reruns import can_confirm, second_try
 from harness.checkers.acceptance import MASKED
 from harness.checkers.run.cut_off import WAITED
 from harness.checkers.run.episode_facts import ENTRIES_DONE
 from harness.checkers.run.shared_data import DISTURBED
-from harness.records.cluster_states import StateCounts
 from harness.records.explanation import CrashStack
 from harness.run_result import RunResult
 from harness.scenario import Drawn, Scenario
@@ -73,30 +74,30 @@ def result(outcome, attempt, *, shared=False, is_cut_off=False):
 )
 def test_one_seed_in_a_hundred_may_prove_nothing_and_no_other_run_is_outvoted(others, valid):
     """There are 99 valid seeds beside them."""
-    assert judge_search([seed()] * 99 + others, Demands(), 1.0).valid == valid
+    assert judge(Goals(), [seed()] * 99 + others, 1.0).valid == valid
 
 
 @pytest.mark.parametrize(
-    ("demands", "enough"),
+    ("goals", "enough"),
     [
-        (Demands(guarantees={"replays": "replays are no-ops"}), {"replays": 1}),
-        (Demands(facts={"replays": 2}), {"replays": {"a": 1, "b": 1}}),
-        (Demands(kinds_of_fault=["kill", "pause"]), {"kills": 1}),
-        (Demands(kinds_of_fault=["kill"]), {"crash_points_hit": {"a": 1}}),
+        (Goals(guarantees={"replays": "replays are no-ops"}), {"replays": 1}),
+        (Goals(facts={"replays": 2}), {"replays": {"a": 1, "b": 1}}),
+        (Goals(kinds_of_fault=["kill", "pause"]), {"kills": 1}),
+        (Goals(kinds_of_fault=["kill"]), {"crash_points_hit": {"a": 1}}),
     ],
 )
-def test_a_pass_needs_what_was_demanded_of_some_seed(demands, enough):
+def test_a_pass_needs_what_was_demanded_of_some_seed(goals, enough):
     """Valid seeds are not enough."""
-    assert judge_search([seed()], demands, 1.0).valid == "unknown"
-    assert judge_search([seed(), seed(facts=enough)], demands, 1.0).valid is True
+    assert judge(goals, [seed()], 1.0).valid == "unknown"
+    assert judge(goals, [seed(), seed(facts=enough)], 1.0).valid is True
 
 
 @pytest.mark.parametrize(("seeds", "budget"), [(1, "13m"), (100, "2m")])
 def test_a_thin_pass_advises_at_least_twice_the_time(seeds, budget):
     """It names the faults that have not struck."""
-    demands = Demands(kinds_of_fault=["kill", "pause"])
+    goals = Goals(kinds_of_fault=["kill", "pause"])
 
-    verdict = judge_search([seed(facts={"kills": 1})] * seeds, demands, 60.0)
+    verdict = judge(goals, [seed(facts={"kills": 1})] * seeds, 60.0)
 
     assert verdict.thin == {"missing": ["pause"], "budget": budget}
 
@@ -151,7 +152,7 @@ def test_runs_that_an_accepted_cause_has_stopped_weigh_only_if_they_count(state,
     """The valid run has had no fault, so it cannot make up for one that has."""
     stopped = seed("unknown", {"kills": 1}, state=state, is_masked=True)
 
-    assert judge_search([seed(), stopped], Demands(), 1.0).valid == valid
+    assert judge(Goals(), [seed(), stopped], 1.0).valid == valid
 
 
 def test_one_valid_run_with_faults_makes_up_for_those_that_an_accepted_cause_has_stopped():
@@ -159,8 +160,8 @@ def test_one_valid_run_with_faults_makes_up_for_those_that_an_accepted_cause_has
     stopped = [seed("unknown", facts, is_masked=True) for facts in ({}, {"kills": 1})]
     runs = [*stopped, seed()]
 
-    assert judge_search(runs, Demands(), 1.0).valid == "unknown"
-    assert judge_search([*runs, seed(facts={"kills": 1})], Demands(), 1.0).valid is True
+    assert judge(Goals(), runs, 1.0).valid == "unknown"
+    assert judge(Goals(), [*runs, seed(facts={"kills": 1})], 1.0).valid is True
 
 
 @pytest.mark.parametrize(("reasons", "waited_s"), [(["budget"], 60.0), (["budget", MASKED], 0.0)])
@@ -172,18 +173,39 @@ def test_a_wait_counts_unless_an_accepted_cause_explains_it(reasons, waited_s):
     assert result_of(Attempt(0, SCENARIO), RunResult.of(fields)).record.waited_s == waited_s
 
 
+ENTRIES = [Goal("short"), Goal("long", cost_s=3)]
+STATES = [Goal("life", RECORDING), *(Goal(f"crash {n}", CRASH_STATE) for n in range(4))]
+
+
 @pytest.mark.parametrize(
-    ("demands", "left"),
+    ("wanted", "spent_s", "thin"),
     [
-        (Demands(everyday={"short": 1.0, "long": 3.0}), {"untried": ["long"]}),
-        (Demands(states=StateCounts(recordings=1, kinds=4, kinds_tried=1)), {"crash_states": True}),
+        (ENTRIES, {}, {"budget": "10m", "untried": ["long"]}),
+        (STATES, {RECORDING: 24, CRASH_STATE: 36}, {"budget": "7m", "crash_states": True}),
+        (
+            [*ENTRIES, *STATES],
+            {RECORDING: 6, CRASH_STATE: 6},
+            {"budget": "10m", "untried": ["long"], "crash_states": True},
+        ),
     ],
 )
-def test_a_thin_pass_says_what_is_left_and_how_long_all_would_take(demands, left):
-    """A quarter of the work has taken a minute. The advice has one minute to spare."""
-    verdict = judge_search([seed(facts={ENTRIES_DONE: {"short": 1}})], demands, 60.0)
+def test_a_thin_pass_says_what_is_left_and_how_long_all_would_take(wanted, spent_s, thin):
+    """A quarter of the work has taken two minutes. States get only half of a budget."""
+    attempts = [seed(facts={ENTRIES_DONE: {"short": 1}}, goals=("life", "crash 0"))]
 
-    assert verdict.thin == {"missing": [], "budget": "5m", **left}
+    verdict = judge(Goals(wanted=wanted, spent_s=spent_s), attempts, 120.0)
+
+    assert verdict.thin == {"missing": [], **thin}
+
+
+def test_goals_of_earlier_nights_make_no_search_thin_but_count_for_its_advice():
+    """One budget should do for all of them."""
+    wanted, attempts = [*ENTRIES, Goal("new")], [seed(facts={ENTRIES_DONE: {"short": 1}})]
+
+    thin = judge(Goals(wanted=wanted, earlier={"long": 2}), attempts, 96.0).thin
+
+    assert (thin["untried"], thin["budget"]) == (["new"], "10m")
+    assert not judge(Goals(wanted=ENTRIES, earlier={"long": 2}), attempts, 96.0).thin
 
 
 @pytest.mark.parametrize(("state", "is_tried_again"), [(NOT_STARTED, True), (ERROR, False)])

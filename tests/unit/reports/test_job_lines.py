@@ -2,8 +2,8 @@
 
 import pytest
 
+from commands.campaign.judge.run_record import RunRecord
 from commands.campaign.search.accounts import violations_of
-from commands.campaign.search.run_record import RunRecord
 from harness.checkers.reference.durability.acknowledged import Durability
 from harness.checkers.reference.registry.checker import RegistryModel
 from harness.checkers.run.circumstances import UNSYNCED

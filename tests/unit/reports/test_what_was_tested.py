@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from commands.campaign.judge.run_record import RunRecord
 from commands.campaign.nightly.list_progress import list_progress
 from commands.campaign.search.checklist import Checklist
-from commands.campaign.search.run_record import RunRecord
 from commands.cli.output import print_summary
 from commands.cli.tested_lines import PASS_LINES, with_fewer_ticks
 from commands.cli.wrapping import WIDTH
@@ -64,8 +64,8 @@ def test_the_short_form_says_how_much_is_done_and_what_is_not():
         "3 of 7 faults on the list, 1 of them on earlier nights (--budget 5m should do)"
     )
     assert gap_phrases(search) == [
-        "not yet: worker (long pause, 2 at files or children)",
         "no effect: worker (full disk: write of log while serving)",
+        "not yet: worker (long pause, 2 at files or children)",
         "no upgrade",
     ]
 

@@ -11,7 +11,7 @@ from cluster.trace import Event, Fault
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.system.assertions import events_of
 from cluster.worlds.system.node import started
-from commands.campaign.search.fact_sums import sum_facts
+from commands.campaign.judge.fact_sums import sum_facts
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.run.assertions import Assertions, never_met
 

@@ -17,7 +17,7 @@ from store_runs import (
     stop,
 )
 
-from commands.campaign.search.fact_sums import sum_facts
+from commands.campaign.judge.fact_sums import sum_facts
 from harness.checkers.run.majority import MajorityServes
 from harness.checkers.run.node_agreement import NodeAgreement
 from harness.checkers.run.rollbacks import Rollbacks

@@ -1,5 +1,6 @@
 """Which crash states a made-up life has, in which order, and what their outcomes mean."""
 
+import pickle
 from math import inf
 
 import msgspec
@@ -7,29 +8,35 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.systems.etcd import Etcd
-from cluster.trace import Fault, Stopped
+from cluster.trace import Fault, Repaired, Stopped
 from cluster.worlds.disks import recorded_operations as disks
+from cluster.worlds.disks.crash_images.content import Content
 from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.disks.mounted.stream import Cut, Streamed
 from cluster.worlds.system.node import started
 from cluster.worlds.system.recorded_world import Setup
-from commands.campaign.search.run_record import RunRecord
-from commands.campaign.search.state_turns import StateTurns
-from commands.campaign.search.verdict import Demands, judge_search
+from commands.campaign.judge.goals import Goals
+from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, RECORDING, SEED, RunRecord
+from commands.campaign.judge.second_tries import after_second_try
+from commands.campaign.judge.verdict import judge
+from commands.campaign.search.checklist import AGES
+from commands.campaign.search.planner import Planner, SearchMode
+from commands.campaign.search.state_turns import OnlyStates, StateTurns
 from commands.campaign.seeds.life_plan import plan_lives
 from commands.campaign.seeds.seed_plan import listed_faults
-from commands.campaign.systems.lives.aimed_run import StagePassed
+from commands.campaign.systems.lives import aimed_run, resumed_run
 from commands.campaign.systems.lives.life import Life, Stage
 from commands.campaign.systems.lives.moments import moments_by_kind
 from commands.campaign.systems.lives.states import Crash, build_states
-from commands.campaign.systems.lives.survey import Shown, Survey
+from commands.campaign.systems.lives.survey import Survey, goal_of
+from harness.checkers.acceptance import Sighting
 from harness.checkers.signature import Cause
 from harness.history.operation import Operation
-from harness.records.cluster_states import StateCounts
 from harness.records.fix_evidence import missing_evidence
-from harness.run_result import RunResult
+from harness.run_result import RunResult, Summary
 from harness.scenario import Scenario
 from nemesis.episodes.life import CATCHING_UP, CRASH_OF_ALL, NEW_MEMBER, UNDER_LOAD
+from reports.tested import gap_phrases, states_phrase
 
 MS = 1_000_000
 NODES = ("n1", "n2", "n3")
@@ -41,7 +48,7 @@ STAGES = [
     Stage(NEW_MEMBER, 2000 * MS, 3000 * MS, "n2"),
     Stage(CATCHING_UP, 3000 * MS, 4000 * MS, "n3", ("snapshots installed",)),
 ]
-PASSED = Shown(valid=True, took_s=1.0)
+BUG = Cause("nodes", "differs")
 INSTALL = "return of a follower: create snap* | write snap*"
 
 
@@ -67,8 +74,11 @@ def disk_with(snapshots_ms, *, mapped=False, cut=""):
 
 def life_with(*, obstacle="", **of_disks):
     snapshots = {"n1": [220, 520, 820], "n2": [230], "n3": [3520]}
+    scenario, planned = PLAN.scenario(0, seed=1), [stage.name for stage in STAGES]
     return Life(
-        scenario=PLAN.scenario(0, seed=1),
+        scenario=replace(
+            scenario, faults=[one for one in scenario.faults if one.value["stage"] in planned]
+        ),
         disks={node: disk_with(snapshots[node], **of_disks) for node in NODES},
         history=[
             Operation(time_ns=100 * MS, f="add", value=1),
@@ -98,24 +108,26 @@ def state_at(at_ms, loss="kill"):
     return build_states(life_with(), [Crash(at_ms * MS, "n1", UNDER_LOAD, "any", loss)])[0]
 
 
-def tried(survey, outcome=lambda _: PASSED):
-    """Return all orders but the control, which passes."""
-    orders = []
-    while order := survey.next_order():
-        survey.learn(order, PASSED if order.is_control else outcome(order))
-        orders += [] if order.is_control else [order]
-    return orders
+def ended(order, valid=True, *causes, is_accepted=False):  # noqa: FBT002 - as in a record
+    seen = tuple(Sighting(one.stored, "", is_accepted, signature=one) for one in causes)
+    about = {"kind": order.kind, "goals": order.goals, "sightings": seen, "what": "no answer"}
+    own = () if is_accepted else causes
+    return RunRecord(0, valid, "", {}, 0.0, state=CRASH_STATE, causes=own, **about)
+
+
+def tried(survey, outcome=ended, most=inf):
+    """Return the orders with their records, without the control, which passes."""
+    records = {}
+    while len(records) < most and (order := survey.next_order()):
+        survey.learn(record := ended(order) if order.kind == CONTROL else outcome(order))
+        records |= {} if order.kind == CONTROL else {order: record}
+    return records
 
 
 def survey_of(life, *, power=True):
     survey = Survey(power=power)
     survey.take(life)
     return survey
-
-
-def failure(name, order):
-    causes = frozenset([(Cause("nodes", name), False)])
-    return Shown(valid=False, causes=causes, took_s=order.patience_s or 30.0)
 
 
 @pytest.mark.parametrize(
@@ -151,11 +163,11 @@ def test_an_install_is_another_kind_than_a_local_snapshot_and_comes_first():
 def test_each_kind_is_tried_once_and_equal_states_are_not_repeated():
     """Neither does a second recording repeat them."""
     survey = survey_of(life_with())
-    assert survey.counts.is_thin
+    assert survey.counts([]).kinds_tried == 0
 
     orders = tried(survey)
 
-    counts = survey.counts
+    counts = survey.counts([*orders.values()])
     assert counts.kinds == counts.kinds_tried == len(moments_by_kind(life_with()))
     assert len({order.state.digest for order in orders}) == len(orders) == counts.states
     assert 0 < counts.power_losses < counts.states
@@ -175,55 +187,135 @@ def test_a_system_without_that_promise_gets_no_power_loss():
 
 def test_a_state_without_a_verdict_leaves_its_kind_to_the_next_recording():
     """Unknown is not tried."""
-    survey, unknown = survey_of(life_with()), Shown(valid="unknown", what="no answer")
+    survey = survey_of(life_with())
 
-    tried(survey, lambda order: unknown if order.state.crash.kind == INSTALL else PASSED)
-
-    assert survey.counts.is_thin
-    assert survey.counts.gaps == ["a crash state proved nothing: no answer"]
+    first = tried(survey, lambda one: ended(one, one.state.crash.kind != INSTALL or "unknown"))
     survey.take(life_with())
-    tried(survey)
-    assert not survey.counts.is_thin
+    second = tried(survey)
+
+    assert survey.counts([*first.values()]).unknown == 2
+    assert INSTALL in {order.state.crash.kind for order in second}
+    assert all(survey.was_tried(goal.name) for goal in survey.goals)
 
 
-def test_one_bug_in_all_states_costs_one_timeout_and_one_stored_run():
-    """Later states with that cause are only counted."""
+def test_a_power_loss_is_tried_although_a_kill_leaves_the_same_disks():
+    """Only the power loss begins a new boot."""
+    kill, power_loss = state_at(170), state_at(170, "power loss")
+
+    disks = [
+        [node.disk.digest for node in one.cluster.nodes.values()] for one in (kill, power_loss)
+    ]
+    assert disks[0] == disks[1]
+    assert kill.digest != power_loss.digest
+
+
+def test_written_zeros_take_no_room_on_the_way_to_a_worker():
+    """They do not count towards the limit of a recording."""
+    content = Content()
+    content.write(0, bytes(8 << 20))
+
+    assert len(pickle.dumps(content)) < 100_000
+    assert b"".join(data for _, _, data in content.pieces((0, content.size))) == bytes(8 << 20)
+
+
+@pytest.mark.slow
+def test_each_state_gets_the_whole_recovery_timeout_also_after_a_slow_failure(monkeypatch):
+    """A shorter one would also judge the waits of the recording."""
+    orders = tried(survey_of(life_with()), lambda order: ended(order, False, BUG))
+    timeouts_s = []
+
+    def world(run, *_, **__):
+        timeouts_s.append(run.system.recovery_timeout_s)
+        raise KeyError("no world")
+
+    monkeypatch.setattr(resumed_run, "real_world", world)
+    with resumed_run.tried_state([*orders][-1]) as (record, _):
+        assert (record.outcome, "no world" in record.what) == ("error", True)
+
+    assert timeouts_s == [Etcd.recovery_timeout_s]
+
+
+@pytest.mark.parametrize(
+    ("causes", "outcome"), [([BUG], "masked"), ([BUG, Cause("set", "lost")], "failed")]
+)
+def test_a_state_is_not_blamed_for_a_cause_of_its_recording(causes, outcome):
+    """Its history and its disks have inherited that."""
+    survey = survey_of(replace(life_with(), causes=frozenset([(BUG, False)])))
+
+    def own(order):
+        return resumed_run._own_part(ended(order, False, *causes), order.inherited)
+
+    records = [*tried(survey, own).values()]
+
+    counts = survey.counts(records)
+    assert {(one.outcome, one.causes) for one in records} == {(outcome, tuple(causes[1:]))}
+    assert (counts.failed if causes[1:] else counts.inherited) == counts.states
+
+
+def test_a_cause_that_is_accepted_after_other_faults_excuses_no_state():
+    """Neither does its run stand for that of the failure."""
+    [order] = tried(survey_of(life_with()), most=1)
+    failure = ended(order, False, BUG)
+
+    assert resumed_run._own_part(failure, {(BUG, True)}) == failure
+    assert resumed_run.is_worth_keeping(failure, {(BUG, True)})
+
+
+@pytest.mark.parametrize(("second", "failed", "gaps"), [(True, 1, 0), ("unknown", 0, 1)])
+def test_a_control_that_has_failed_once_is_a_failed_state_or_a_gap(second, failed, gaps):
+    """It is never forgotten."""
     survey = survey_of(life_with())
+    control = survey.next_order()
+    again = ended(control, second)
+    tries = after_second_try(ended(control, False, BUG), again), again
 
-    orders = tried(survey, lambda order: failure("differs", order))
+    survey.learn(*tries)
 
-    assert [order.patience_s for order in orders] == [0] + [3] * (len(orders) - 1)
-    assert sum(failure("differs", order).is_news(order) for order in orders) == 1
-    assert survey.counts.failed == len(orders) > 5
-
-
-def test_a_state_that_is_merely_slow_gets_the_whole_time_before_it_counts():
-    """A shortened wait may only confirm a known cause."""
-    survey = survey_of(life_with())
-
-    def outcome(order):
-        if not order.known:
-            return failure("differs", order)
-        return failure("late", order) if order.patience_s else PASSED
-
-    orders = tried(survey, outcome)
-
-    assert survey.counts.failed == 1
-    assert not any(outcome(order).is_news(order) for order in orders[1:])
-    assert not survey.counts.is_thin
+    assert (survey.counts(tries).failed, len(survey.gaps)) == (failed, gaps)
 
 
-def test_a_control_that_fails_is_a_gap_and_no_finding():
-    """The real crash has passed, so the rebuilt one lacks something."""
+def test_a_night_that_is_continued_remembers_the_crashes_from_before_its_interruption():
+    """Its recording is due again, although there was no time for that."""
+    states = [*tried(survey_of(life_with()), most=5).values()]
+    recording = RunRecord(1, True, "", {}, 0.0, kind=RECORDING, goals=("recording 1",))
+    mode, earlier = SearchMode(profiles=True, is_long=True), [recording, *states]
+
+    planner = Planner(GIVEN, None, mode, earlier, listed={}, budget_s=600)
+
+    assert planner.for_next_night(earlier)[AGES] == {one.goals[0]: 1 for one in states}
+    assert planner.states.counts(earlier).recordings == 1
+
+
+@pytest.mark.parametrize(("valid", "is_blocked"), [(False, True), ("unknown", False)])
+def test_a_control_that_fails_ends_all_states_and_an_unknown_one_only_its_own(valid, is_blocked):
+    """The real crash has passed, so the rebuilt one may lack something."""
     survey = survey_of(life_with())
     control = survey.next_order()
     assert survey.next_order() is None
 
-    survey.learn(control, failure("lost", control))
+    survey.learn(record := ended(control, valid, *[BUG] * is_blocked))
 
-    assert not failure("lost", control).is_news(control)
-    assert (survey.next_order(), survey.is_trusted, survey.counts.failed) == (None, False, 0)
-    assert "fails when rebuilt" in survey.counts.gaps[0]
+    assert resumed_run.is_worth_keeping(record, {(BUG, False)})
+    assert (survey.next_order(), survey.is_blocked) == (None, is_blocked)
+    assert ["fails when rebuilt" in gap for gap in survey.gaps] == [True] * is_blocked
+
+
+@pytest.mark.parametrize(
+    ("events", "cut", "reason"),
+    [
+        ([], "", "the nodes did not recover in the stage 'change of members'"),
+        ([Repaired(at_ns=2100 * MS, node="n2", incarnation=1)], "", "n2 was repaired"),
+        ([], "passed the limit", "n1 passed the limit"),
+    ],
+)
+def test_stages_that_a_recording_has_dropped_are_a_gap_until_another_has_them(events, cut, reason):
+    """Their kinds are not even counted."""
+    whole = life_with(cut=cut)
+    survey = survey_of(replace(whole, stages=STAGES[:2], trace=[*whole.trace, *events]))
+
+    assert survey.gaps == [f"the crash states lack {NEW_MEMBER}, {CATCHING_UP}: {reason}"]
+    survey.take(life_with())
+    assert not survey.gaps
 
 
 @pytest.mark.parametrize(
@@ -232,16 +324,76 @@ def test_a_control_that_fails_is_a_gap_and_no_finding():
         ({"mapped": True}, True, {"power loss"}, "no kills: log is written through memory"),
         ({"mapped": True}, False, set(), "no crash states: log is written through memory"),
         ({"obstacle": "n1 writes elsewhere"}, True, set(), "no crash states: n1 writes elsewhere"),
-        ({"cut": "passed the limit"}, False, {"kill"}, "cut short, because n1 passed the limit"),
     ],
 )
 def test_states_that_may_be_untrue_are_left_out_and_the_list_stays(recorded, power, losses, gap):
     """A gap says why."""
-    survey = survey_of(life_with(**recorded), power=power)
+    turns = StateTurns(PLAN, None, OnlyStates(power=power))
+    turns.survey.take(life_with(**recorded))
 
-    assert {order.state.crash.loss for order in tried(survey)} == losses
-    assert gap in survey.counts.gaps[0]
-    assert not survey.is_trusted
+    assert {order.state.crash.loss for order in tried(turns.survey)} == losses
+    assert gap in turns.counts([]).gaps[0]
+    assert not turns.replace_entries
+
+
+@pytest.mark.parametrize(
+    ("changes", "mode", "gap"),
+    [
+        ({"world": "sim"}, {}, "they need the world local, and this is sim"),
+        ({"world": "docker"}, {}, "they need the world local, and this is docker"),
+        ({"options": {"versions": "old=etcd,new=etcd"}}, {}, "need a system with one version"),
+        ({"nemesis": ["kill"]}, {}, "need a search without --nemesis or --scenario"),
+        ({}, {"profiles": False}, "need a search without --nemesis or --scenario"),
+        ({}, {"is_long": False}, "they need ten seeds"),
+    ],
+)
+def test_a_search_of_a_cluster_without_crash_states_says_why_before_other_gaps(changes, mode, gap):
+    """More time would not bring them."""
+    mode = SearchMode(**{"profiles": True, "is_long": True, **mode})
+    counts = Planner(replace(GIVEN, **changes), 20, mode, ()).states.counts([])
+    everyday = {"system": {"kill": "not yet", "burst": "no effect"}}
+
+    gaps = gap_phrases(Summary(crash_states=msgspec.to_builtins(counts), everyday=everyday))
+
+    assert gaps[0].startswith("no crash states: ")
+    assert gaps[0].endswith(gap)
+    assert [one.partition(":")[0] for one in gaps[1:]] == ["no effect", "not yet"]
+
+
+@pytest.mark.slow
+def test_short_nights_try_all_kinds_before_any_twice():
+    """Each has time for half of them. The counts tell tonight's kinds from earlier ones."""
+    progress, nights, mode = {}, [], SearchMode(profiles=True, is_long=True)
+    kinds = len(moments_by_kind(life_with()))
+    for _ in range(3):
+        planner = Planner(GIVEN, None, mode, (), listed=progress, budget_s=600)
+        turn, _ = planner.states.next_life(1, 1, 600)
+        planner.states.take_life(life_with(), 20)
+        records = [*tried(planner.states.survey, most=kinds).values()]
+        nights.append((turn, {record.goals[0] for record in records}))
+        progress = msgspec.json.decode(msgspec.json.encode(planner.for_next_night(records)))
+        counts = planner.states.counts(records)
+
+    (first_turn, first), (second_turn, second), _ = nights
+    assert (first_turn, second_turn, first & second) == (0, 0, set())
+    assert first | second <= progress[AGES].keys()
+    assert counts.kinds_tried == counts.kinds == kinds >= counts.kinds_tried_earlier > 0
+    phrase = states_phrase(Summary(crash_states=msgspec.to_builtins(counts)))
+    assert "kinds on earlier nights" in phrase
+
+
+def test_a_night_begins_with_the_recording_and_the_crashes_that_are_oldest():
+    """After a rebuild, those of the build before come first, unless some were never tried."""
+    goals = [goal_of(str(kind), "kill") for kind in moments_by_kind(life_with())]
+    ages = dict.fromkeys(goals[1:], 1) | {goals[-1]: 9}
+    ages |= {"recording 1": 1, "recording 2": 5, "recording 3": 2}
+    turns = StateTurns(PLAN, None, OnlyStates(power=False), ages)
+
+    turn, _ = turns.next_life(1, 1, inf)
+    turns.take_life(life_with(), 20)
+
+    assert turn == 1
+    assert [order.goals[0] for order in tried(turns.survey)][:2] == [goals[0], goals[-1]]
 
 
 def test_lives_vary_all_draws_together_and_then_the_workload():
@@ -256,14 +408,14 @@ def test_lives_vary_all_draws_together_and_then_the_workload():
 def test_states_get_half_of_a_budget_and_come_before_the_next_recording():
     """Random episodes keep the rest."""
     turns = StateTurns(PLAN, 180.0)
-    assert turns.next_life(1, 180.0)
-    assert not turns.next_life(2, 180.0)
+    assert turns.next_life(1, 1, 180.0)
+    assert not turns.next_life(2, 2, 180.0)
     turns.take_life(life_with(), 20.0)
-    assert not turns.next_life(2, 160.0)
+    assert not turns.next_life(2, 2, 160.0)
 
-    turns.spend(100.0, 0.89)
-    turns.learn(turns.next_state(), PASSED)
-    turns.spend(2.0, 1.0)
+    turns.spend(99.0, [RECORDING, *[CRASH_STATE] * 8, SEED])
+    turns.survey.learn(ended(turns.next_state().state))
+    turns.spend(2.0, [CONTROL])
 
     assert turns.has_states
     assert turns.next_state() is None
@@ -273,27 +425,19 @@ def test_a_short_search_says_that_it_has_no_states_and_keeps_its_list():
     """The recording alone would take its share."""
     turns = StateTurns(PLAN, 30.0)
 
-    assert (turns.next_life(1, inf), turns.replace_entries) == (None, False)
-    assert turns.counts.gaps == ["no crash states: they need --budget 60s or more"]
+    assert (turns.next_life(1, 1, inf), turns.replace_entries) == (None, False)
+    assert turns.counts([]).gaps == ["no crash states: they need --budget 60s or more"]
 
 
-@pytest.mark.parametrize(("kinds_tried", "is_thin"), [(4, True), (5, False)])
-def test_a_search_is_thin_until_each_kind_was_tried(kinds_tried, is_thin):
+@pytest.mark.parametrize(("most", "is_thin"), [(4, True), (inf, False)])
+def test_a_search_is_thin_until_each_kind_was_tried(most, is_thin):
     """Its seeds are all valid."""
-    demands = Demands(states=StateCounts(recordings=1, kinds=5, kinds_tried=kinds_tried))
+    survey = survey_of(life_with())
+    attempts = [RunRecord(1, True, "", {}, 0.0), *tried(survey, most=most).values()]
 
-    verdict = judge_search([RunRecord(1, True, "", {}, 0.0)], demands, 60.0)
+    verdict = judge(Goals(wanted=survey.goals), attempts, 60.0)
 
     assert (verdict.valid, bool(verdict.thin)) == (True, is_thin)
-
-
-def test_the_budget_for_further_states_follows_from_their_pace():
-    """One recording of two has taken a minute. Thirteen seeds would be far too many."""
-    states = StateCounts(recordings=1, recordings_missing=1, kinds=5, kinds_tried=5)
-
-    verdict = judge_search([RunRecord(1, True, "", {}, 0.0)], Demands(states=states), 60.0)
-
-    assert verdict.thin["budget"] == "3m"
 
 
 def test_beside_states_the_list_keeps_few_entries_for_each_kind_of_file():
@@ -313,22 +457,37 @@ def test_beside_states_the_list_keeps_few_entries_for_each_kind_of_file():
     assert {name for name in whole if " while " not in name} < {*short} < {*whole}
 
 
+def accepted(order):
+    return ended(order, True, Cause("errors", "known"), is_accepted=True)
+
+
+def accepted_elsewhere(order):
+    return ended(order) if order.state.crash.kind == INSTALL else accepted(order)
+
+
 @pytest.mark.parametrize(
-    ("effects", "kinds_tried", "is_clean"),
-    [(("snapshots installed",), 5, True), ((), 5, False), (("snapshots installed",), 4, False)],
+    ("effects", "most", "outcome", "is_clean"),
+    [
+        (("snapshots installed",), inf, ended, True),
+        ((), inf, ended, False),
+        (("snapshots installed",), 2, ended, False),
+        (("snapshots installed",), inf, accepted, False),
+        (("snapshots installed",), inf, accepted_elsewhere, True),
+    ],
 )
 def test_a_recording_is_clean_if_its_stage_took_effect_and_was_tried(
-    effects, kinds_tried, is_clean
+    effects, most, outcome, is_clean
 ):
-    """Otherwise it proves no fix."""
+    """Otherwise it proves no fix, and neither does an accepted cause at the crash that failed."""
     order = next(one for one in tried(survey_of(life_with())) if one.state.crash.kind == INSTALL)
-    counts = StateCounts(kinds=5, kinds_tried=kinds_tried, states=9)
-    stages = [replace(STAGES[-1], effects=effects)]
+    aim, stages = order.scenario.drawn.states, [replace(STAGES[-1], effects=effects)]
+    survey = survey_of(replace(life_with(), scenario=order.scenario), power=False)
+    records = [*tried(survey, outcome, most).values()]
 
-    verdict = StagePassed(order.scenario.drawn.states, stages, counts).check(None)
+    judged = judge(aimed_run._goals_of(aim, survey, stages), records)
+    verdict = aimed_run.StagePassed(aim.stage, judged, survey.counts(records)).check(None)
 
     assert verdict.valid == (is_clean or "unknown")
     failed = RunResult(crash_state=msgspec.to_builtins(order.state.crash))
     passed = RunResult(facts=verdict.facts)
-    lack = missing_evidence(Cause("nodes", "differs"), failed, passed, has_exact_faults=True)
-    assert (lack is None) == is_clean
+    assert (missing_evidence(BUG, failed, passed, has_exact_faults=True) is None) == is_clean

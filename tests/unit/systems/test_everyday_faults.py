@@ -13,21 +13,27 @@ from cluster.worlds.disks.mounted.device import Device, DeviceFault
 from cluster.worlds.tape import Stream
 from cluster.worlds.time_spent import LATE_EFFECTS, LOAD, RECOVERIES, SPENT, TimeSpent
 from cluster.worlds.world import DiskCrash
-from commands.campaign.search.checklist import MISSES_MAX, TRIES_MAX, Checklist
+from commands.campaign.judge.goals import Goal, Goals
+from commands.campaign.judge.run_record import RunRecord
+from commands.campaign.judge.verdict import judge
+from commands.campaign.search.attempt_result import AttemptResult
+from commands.campaign.search.checklist import AGES, MISSES_MAX, TRIES_MAX, Checklist
 from commands.campaign.search.planner import Planner, SearchMode
-from commands.campaign.search.run_record import AttemptResult, RunRecord
-from commands.campaign.search.verdict import Demands, judge_search
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.faults import everyday_list, planned_entries
 from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.checker import Run
-from harness.checkers.run.episode_facts import AFTER_FIRST_START, MESSAGES_TRIED, EpisodeFacts
+from harness.checkers.run.entry_effects import Effect, EpisodeFacts, crashed_at_its_place
+from harness.checkers.run.episode_facts import ENTRIES_DONE, MESSAGES_TRIED
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
-from harness.list_entries import fault_and_place, target_and_fault
+from harness.list_entries import AFTER_FIRST_START, fault_and_place, target_and_fault
 from harness.scenario import Drawn, Scenario, dump_scenario
+from nemesis.episodes import listed_faults
 from nemesis.episodes.entry_steps import draw_entry
-from nemesis.episodes.everyday import EVERYDAY, is_at_messages
+from nemesis.episodes.everyday import EVERYDAY
+from nemesis.episodes.everyday import Fault as ListedFault
+from nemesis.episodes.listed_faults import effect_of
 from nemesis.episodes.steps import check_steps
 from reports.accounts import thin_phrase
 
@@ -75,7 +81,7 @@ def facts_of(*entries, faults=(*ALL_FAULTS, "kill", "power"), **completion):
                 Stopped(cause="stop", exit_code=0, **where),
             ]
     run = Run(nodes=("n1",), history=history, trace=trace, options={}, final_state={})
-    return EpisodeFacts().check(run).facts
+    return EpisodeFacts(effect_of).check(run).facts
 
 
 def record_of(facts, seed=0, *, valid=True):
@@ -266,7 +272,7 @@ def test_the_next_search_goes_on_where_one_has_stopped_and_begins_anew_after_the
 
     assert sorted(sum(nights, ())) == sorted(listed({"relay": {LOG: 1}}))
     assert search.checklist.table()["system"]["burst"] == "tried earlier"
-    assert [*search.checklist.own_entries()] == [*nights[-1]]
+    assert {*search.checklist.tried_now()} == {*nights[-1]}
 
 
 def test_seeds_that_run_at_once_share_the_list_and_random_kinds_follow():
@@ -377,7 +383,9 @@ def test_on_several_cores_an_entry_at_messages_gets_all_its_kinds_at_once():
     """They would otherwise wait for the end of a long seed, while a core is idle."""
     plans = first_plans(planner(cores=2))
 
-    at_messages = [one for one in plans if any(map(is_at_messages, one.entries))]
+    at_messages = [
+        one for one in plans if any(name.endswith(("messages", "replies")) for name in one.entries)
+    ]
     assert len(at_messages) > 1
     assert [one.messages_tried for one in at_messages] == [
         {entry: ()} for one in at_messages for entry in one.entries
@@ -405,7 +413,9 @@ def test_the_kinds_of_message_of_all_episodes_of_an_entry_count_as_tried():
     ]
     run = Run(nodes=("n1",), history=history, trace=[], options={}, final_state={})
 
-    assert EpisodeFacts().check(run).facts[MESSAGES_TRIED] == {"a: messages": {"SET": 1, "GET": 1}}
+    assert EpisodeFacts(effect_of).check(run).facts[MESSAGES_TRIED] == {
+        "a: messages": {"SET": 1, "GET": 1}
+    }
 
 
 def test_an_entry_that_is_never_judged_makes_room_in_the_end():
@@ -472,15 +482,15 @@ def test_an_entry_that_the_system_lacks_is_refused():
 
 def test_a_pass_is_thin_until_the_list_is_done():
     """It says what took the time. An entry that was cut short is not done."""
-    demands = Demands(everyday={"a: kill": 1, "a: long pause": 3})
+    goals = Goals(wanted=[Goal("a: kill"), Goal("a: long pause", cost_s=3)])
     first = record_of({**facts_of("a: kill"), SPENT: {LOAD: 3, LATE_EFFECTS: 2}})
     cut = record_of(facts_of("a: long pause", is_cut_short=True))
 
-    thin = judge_search([first, cut], demands, 60).thin
+    thin = judge(goals, [first, cut], 60).thin
 
     assert thin_phrase(thin) == "thin: 1 fault of the list still to try (--budget 5m should do)"
     assert thin["time"].startswith("40 % of the time went into the watch for late effects; ")
-    assert not judge_search([first, record_of(facts_of("a: long pause"))], demands, 60).thin
+    assert not judge(goals, [first, record_of(facts_of("a: long pause"))], 60).thin
 
 
 @pytest.mark.parametrize(
@@ -571,14 +581,12 @@ def test_a_search_that_goes_on_knows_the_simulated_seeds_before_it():
 
 def test_a_clean_stop_is_a_fault_for_a_thin_pass_and_a_burst_is_none():
     """A seed that ends early may have had nothing else."""
-    demands = Demands(kinds_of_fault=["kill"])
+    goals = Goals(kinds_of_fault=["kill"])
 
-    stopped = judge_search([record_of({"faults": {"clean-stop": 1}})], demands, 60)
+    stopped = judge(goals, [record_of({"faults": {"clean-stop": 1}})], 60)
 
     assert (stopped.valid, stopped.thin["missing"]) == (True, ["kill"])
-    assert (
-        judge_search([record_of(facts_of("a: burst", faults=()))], demands, 60).valid == "unknown"
-    )
+    assert judge(goals, [record_of(facts_of("a: burst", faults=()))], 60).valid == "unknown"
 
 
 def test_the_entries_of_a_failed_run_come_again_on_the_next_night():
@@ -601,7 +609,7 @@ def test_misses_on_two_nights_do_not_make_the_second_thin():
         checklist.learn(0, record_of(facts_of("a: kill", faults=())))
         progress = checklist.for_next_search()
 
-    assert [*checklist.own_entries()] == ["a: clean stop"]
+    assert [*checklist.wanted()] == ["a: clean stop"]
 
 
 def test_a_search_that_goes_on_takes_its_seeds_in_their_order():
@@ -635,3 +643,69 @@ def test_an_entry_strikes_no_file_of_another_kind(kind, own, other):
     assert (device.fsync_fails(other), device.fsync_fails(own)) == (False, True)
     assert gate.meet("rename", own, other) is None
     assert gate.meet("rename", other, own)
+
+
+def test_entries_of_earlier_nights_wait_behind_new_ones_and_the_oldest_comes_first():
+    """That holds in a new round of the list too, and whatever build they were tried on."""
+    ages = {"a: kill": 1, "a: clean stop": 3}
+    checklist = checklist_of("a: kill", "a: clean stop", "a: long pause", earlier={AGES: ages})
+
+    assert [*checklist.due(0, DRAW)] == ["a: long pause", "a: clean stop", "a: kill"]
+    assert [*checklist.table()["a"].values()] == ["tried earlier", "tried earlier", "not yet"]
+
+
+def test_a_night_that_has_ended_the_list_goes_on_with_the_oldest_entries():
+    """Random repeats would leave some of them untried on this build for many nights."""
+    done = {ENTRIES_DONE: {"a: kill": 1, "a: clean stop": 1}}
+    ages = {"a: kill": 1, "a: clean stop": 3}
+    checklist = checklist_of("a: kill", "a: clean stop", earlier={**done, AGES: ages})
+
+    assert [*checklist.due(0, DRAW)] == ["a: clean stop", "a: kill"]
+    assert not checklist.is_repeating
+
+
+@pytest.mark.parametrize(("left_s", "listed_seeds"), [(500, 2), (200, 4)])
+def test_in_the_second_half_of_a_long_search_each_seed_works_at_the_list(left_s, listed_seeds):
+    """Or the budget that a thin search advises would not do."""
+    scenario = Scenario(workload="set", system="etcd", world="local", nodes=3, time_limit_s=5)
+    search = Planner(scenario, None, SearchMode(profiles=True), (), budget_s=600)
+    for _ in range(5):
+        search.next_attempt()
+
+    kinds = []
+    for _ in range(4):
+        kinds.append((attempt := search.next_attempt(left_s)).scenario.kind)
+        finish(search, attempt, 1)
+
+    assert kinds.count(EVERYDAY) == listed_seeds
+
+
+AFTER_A_VOTE = ListedFault(
+    name="kill after a vote",
+    applies=lambda target: target.is_cluster,
+    needs=("kill", "arm"),
+    steps=lambda author: [f"arm-log {author.victim} kill voted", "await-crash 100"],
+    effect=Effect("kill", crashed_at_its_place),
+    cost_s=0.1,
+    roles="leader",
+)
+
+
+@pytest.mark.parametrize(("struck", "state"), [({"n1": "voted"}, "tried"), ({}, "not yet")])
+def test_a_new_fault_needs_only_its_value(monkeypatch, struck, state):
+    """It is listed, handed to a seed that can run, and counted if it has struck."""
+    monkeypatch.setattr(listed_faults, "FAULTS", (AFTER_A_VOTE,))
+    etcd = {"system": "etcd", "workload": "set", "nodes": 3}
+    search = planner(listed={}, **etcd)
+
+    attempt = next(one for one in iter(search.next_attempt, None) if one.scenario.drawn.entries)
+    subject_of("etcd").check(attempt.scenario)
+    finish(search, attempt, struck=struck)
+
+    assert listed(**etcd) == ["system leader: kill after a vote"]
+    assert search.checklist.table() == {"system leader": {"kill after a vote": state}}
+
+
+def test_an_entry_that_no_fault_has_is_never_done():
+    """A scenario may give an episode any name."""
+    assert ENTRIES_DONE not in facts_of("system: kil")

@@ -2,12 +2,13 @@
 
 import pytest
 
+from commands.campaign.search.attempt_result import AttemptResult
 from commands.campaign.search.planner import Planner, SearchMode
-from commands.campaign.search.run_record import AttemptResult
 from commands.campaign.systems.faults import untrusted_nodes
 from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.run.episode_facts import AFTER_FIRST_START, FIRST_FILES_LOST
+from harness.checkers.run.episode_facts import FIRST_FILES_LOST
 from harness.checkers.run.unused_disks import TRUSTED_FILES
+from harness.list_entries import AFTER_FIRST_START
 from harness.run_result import Summary
 from harness.scenario import At, FaultEntry, Scenario
 from reports.services import limit_phrases

@@ -10,22 +10,23 @@ from typing import Any
 import msgspec
 import pytest
 
+from commands.campaign.judge.run_record import RunRecord
 from commands.campaign.run.executor import idle_share
 from commands.campaign.search import job
 from commands.campaign.search.budget import besides_load_s, budget_from, left_for_load_s
 from commands.campaign.search.many_seeds import SearchState
 from commands.campaign.search.planner import SearchMode
-from commands.campaign.search.run_record import RunRecord
 from commands.cli import main
 from commands.cli.output import cause_lines, print_summary
 from harness.checkers.acceptance import MASKED
-from harness.checkers.run.episode_facts import EpisodeFacts
+from harness.checkers.run.entry_effects import EpisodeFacts
 from harness.checkers.run.shared_data import DISTURBED
 from harness.errors import RunFailed
 from harness.history.operation import NEMESIS, Operation
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store
+from nemesis.episodes.listed_faults import effect_of
 
 SCENARIO = Scenario(workload="set", system="redis", world="local", seed=5)
 ALL_FAULTS = {"kills": 1, "power_losses": 1, "faults": {"pause": 1, "cut": 1}}
@@ -239,7 +240,7 @@ def test_episodes_beyond_the_time_limit_do_not_make_a_run_seem_slow_to_end() -> 
         msgspec.structs.replace(episode, time_ns=at_s * 10**9, value=value)
         for at_s, value in [(1, {}), (33, {"counts": {}}), (34, {}), (37, {"counts": {}})]
     ]
-    facts = EpisodeFacts().check(SimpleNamespace(history=history)).facts
+    facts = EpisodeFacts(effect_of).check(SimpleNamespace(history=history)).facts
 
     assert besides_load_s(ran, facts, took_s=40) == 6
     assert besides_load_s(ran, {}, took_s=14) == 4

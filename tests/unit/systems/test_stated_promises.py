@@ -7,10 +7,11 @@ from types import SimpleNamespace
 import pytest
 from cheating_store import LOAD_S, MS, Data, Store, run_store
 
+from commands.campaign.judge.goals import Goals
+from commands.campaign.judge.run_record import RunRecord
+from commands.campaign.judge.verdict import judge
 from commands.campaign.project.extensions import register
 from commands.campaign.project.systems import load_system
-from commands.campaign.search.run_record import RunRecord
-from commands.campaign.search.verdict import Demands, judge_search
 from commands.campaign.systems.joint_scenarios import with_renamed
 from commands.campaign.systems.supported_workloads import supported_workloads
 from harness.checkers.run.accounts import used_up_kinds
@@ -253,7 +254,7 @@ def search_of(*judgements):
     records = [
         RunRecord(seed, one.valid, "", one.facts, 0.0) for seed, one in enumerate(judgements)
     ]
-    return judge_search(records, Demands(), 1.0)
+    return judge(Goals(), records, 1.0)
 
 
 def test_a_kind_that_never_ran_earns_no_tick_and_no_pass_of_a_search(run):

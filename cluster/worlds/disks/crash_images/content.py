@@ -56,7 +56,8 @@ class Content:
             if len(piece) < PAGE_BYTES:
                 page, at = self._pages.get(number, _ZEROS), max(0, offset - start)
                 piece = page[:at] + piece + page[at + len(piece) :]
-            self._pages[number], self._changed[number] = piece, None
+            # Logs that are filled with zeros ahead of time share one page, also when pickled.
+            self._pages[number], self._changed[number] = _ZEROS if piece == _ZEROS else piece, None
         self.size = max(self.size, end if data else 0)
 
     def punch(self, span: Span) -> None:

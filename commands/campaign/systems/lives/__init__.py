@@ -5,7 +5,7 @@
 `recorded_run`     the run that makes one
 `moments`          pure: its moments, by kind, the rare kinds first
 `states`           pure: disks, history and trace after a crash at one moment
-`survey`           pure: which state is tried next, and what all have shown
+`survey`           pure: which state is tried next, and the goals that the recordings have shown
 `resumed_run`      starts the nodes on one state, and judges that run
 `stored_state`     the folder ``state`` of such a run, for ``replay``
 `aimed_run`        one run that records, and tries the states of one stage: the test of a fix

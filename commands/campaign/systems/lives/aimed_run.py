@@ -1,24 +1,31 @@
 """One run that records a life, and tries the crash states of one stage: the test of a fix.
 
 A fix may prevent a state rather than survive it, so the stored state cannot tell. This run ends as
-the state that has failed, or else as the recorded run.
+the state that has not passed, or else as the recorded run.
 """
 
 from __future__ import annotations
 
 import multiprocessing
+import secrets
 from collections.abc import Sequence
+from collections.abc import Set as AbstractSet
 from contextlib import ExitStack, closing
 from functools import partial
 from math import inf
 from pathlib import Path
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
 from cluster.systems.system import System
 from cluster.worlds.disks.crash_images.image_files import remove
 from cluster.worlds.hosts.ssh.addresses import SshAccess
+from commands.campaign.judge.goals import Goal, Goals
+from commands.campaign.judge.run_record import CONTROL, RunRecord, Seen
+from commands.campaign.judge.second_tries import after_second_try, needs_second_try
+from commands.campaign.judge.verdict import Judgement, judge
 from commands.campaign.project.extensions import add_project, project_folders
 from commands.campaign.run.cutting_off import cutting_off, is_cut
 from commands.campaign.run.executor import STOP_S, Inline, Processes
@@ -28,19 +35,20 @@ from commands.campaign.run.stages import CHECKERS, report_stage
 from commands.campaign.systems.execution import execute_system
 from commands.campaign.systems.lives.life import Stage
 from commands.campaign.systems.lives.recorded_run import RecordedRun
-from commands.campaign.systems.lives.resumed_run import tried_state
-from commands.campaign.systems.lives.survey import Shown, StateOrder, Survey
+from commands.campaign.systems.lives.resumed_run import is_worth_keeping, tried_state
+from commands.campaign.systems.lives.states import StateOrder
+from commands.campaign.systems.lives.survey import Survey, goal_of
 from commands.campaign.systems.observation import OF_REAL_RUNS
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.evidence import untested
 from harness.checkers.run.cut_off import Unfinished
 from harness.checkers.traits import Tick, Traits
+from harness.records.cause_groups import groups_of_run
 from harness.records.cluster_states import STAGES_PASSED, StateCounts
-from harness.records.failure_cause import signatures_of
 from harness.scenario import Scenario, StateAim
 from harness.store import RunFolder
 
-_FAILURES: Final = "failed-states"
+_KEPT: Final = "kept-states"
 """Has their runs, until one of them takes the place of the recorded run."""
 
 
@@ -58,22 +66,45 @@ def execute_scenario(
     finished = recorded.execute(scenario, folder)
     if recorded.life is None or finished.results.valid is not True:
         return finished
-    survey = Survey(power=aim.loss != "kill")
+    survey, attempts = Survey(power=aim.loss != "kill"), list[RunRecord]()
     survey.take(recorded.life)
     try:
-        if failure := _first_failure(survey, aim, folder.path / _FAILURES):
-            _replace_files(folder.path, failure[1])
-            return failure[0]
+        kept = _try_states(survey, aim, attempts, folder.path / _KEPT)
+        verdict = judge(_goals_of(aim, survey, recorded.life.stages), attempts)
+        shown = next((one for one in attempts if _shows(one, aim)), verdict.first)
+        if shown and shown.run and shown.outcome != "cut off" and shown.kind != CONTROL:
+            _replace_files(folder.path, Path(shown.run))
+            return kept[shown.run]
     finally:
-        remove(str(folder.path / _FAILURES))
-    is_late = is_cut() and survey.counts.is_thin
-    checker: Checker = StagePassed(aim, recorded.life.stages, survey.counts)
-    results = recorded.judged_with(Unfinished("the time was up") if is_late else checker)
+        remove(str(folder.path / _KEPT))
+    checker: Checker = StagePassed(aim.stage, verdict, survey.counts(attempts))
+    # A state that was still under way may have been waiting for a node with the bug.
+    results = recorded.judged_with(Unfinished("the time was up") if is_cut() else checker)
+    seen = [*results.sightings, *(one for state in attempts for one in state.sightings)]
+    if accepted := [one for one in dict.fromkeys(seen) if one.is_accepted]:
+        results["sightings"] = msgspec.to_builtins(accepted)
+        results["accepted"] = groups_of_run(results, accepted=True)
     return replace(finished, results=results.replace(environment=finished.results.environment))
 
 
+def _goals_of(aim: StateAim, survey: Survey, stages: Sequence[Stage]) -> Goals:
+    """The crash that has failed must pass. If a fix has changed its kind, it may be any other."""
+    effects = next((stage.effects for stage in stages if stage.name == aim.stage), None)
+    aimed = goal_of(aim.kind, aim.loss)
+    needed = [aimed] if aimed in survey.newest else survey.newest
+    words = f"not each kind of crash in the stage {aim.stage!r} has passed"
+    wanted = [replace(one, if_missing=words * (one.name in needed)) for one in survey.goals]
+    if effects is None:
+        words = f"the stage {aim.stage!r} was not recorded to its end"
+    elif missing := [one for one in aim.effects if one not in effects]:
+        words = f"the stage {aim.stage!r} took no effect: it had no {missing[0]}"
+    elif wanted and not survey.is_blocked:
+        return Goals(wanted=wanted)
+    return Goals(wanted=[Goal(aim.stage, if_missing=words)])
+
+
 class StagePassed:
-    """Returns unknown unless the stage took effect, and each of its kinds was tried."""
+    """Gives a run the verdict on the crash states of its `stage`. It must have tried all."""
 
     name = "crash states"
     traits = Traits(
@@ -81,57 +112,70 @@ class StagePassed:
         ticks=(Tick("crash states recovered", "{crash_states:state} of {crash_kinds:kind}"),),
     )
 
-    def __init__(self, aim: StateAim, stages: Sequence[Stage], counts: StateCounts) -> None:
-        self._aim, self._counts = aim, counts
-        self._stage = next((stage for stage in stages if stage.name == aim.stage), None)
+    def __init__(self, stage: str, verdict: Judgement, counts: StateCounts) -> None:
+        self._stage, self._verdict, self._counts = stage, verdict, counts
 
     def check(self, _run: Run) -> Verdict:
         """See `Checker`."""
-        counts, name = self._counts, self._aim.stage
-        facts = {"crash_states": counts.states, "crash_kinds": counts.kinds_tried}
-        if self._stage is None:
-            what = f"the stage {name!r} was not recorded to its end"
-        elif missing := [one for one in self._aim.effects if one not in self._stage.effects]:
-            what = f"the stage {name!r} took no effect: it had no {missing[0]}"
-        elif counts.is_thin or not counts.states:
-            what = f"only {counts.kinds_tried} of {counts.kinds} kinds of crash state were tried"
-        else:
-            return Verdict(valid=True, facts={**facts, STAGES_PASSED: {name: 1}})
-        return untested(self.name, facts, "; ".join([what, *counts.gaps]))
+        counts, verdict = self._counts, self._verdict
+        facts = {"crash_states": counts.states - counts.accepted, "crash_kinds": counts.kinds_tried}
+        if verdict.valid is True and not verdict.thin:
+            return Verdict(valid=True, facts={**facts, STAGES_PASSED: {self._stage: 1}})
+        tried = f"{counts.kinds_tried} of {counts.kinds} kinds of crash state were tried"
+        return untested(self.name, facts, "; ".join([*verdict.reasons, tried, *counts.gaps]))
 
 
-def _first_failure(survey: Survey, aim: StateAim, base: Path) -> tuple[Finished, Path] | None:
-    """Return the first state with a cause that is aimed at, or else any that has failed."""
+def _shows(state: RunRecord, aim: StateAim) -> bool:
+    """Return whether it has a cause that is aimed at, accepted or not; without such, any."""
+    if not aim.causes:
+        return state.is_failure
+    seen = {one.signature.words for one in state.sightings}
+    return state.speaks_of_program and not seen.isdisjoint(aim.causes)
+
+
+def _try_states(
+    survey: Survey, aim: StateAim, attempts: list[RunRecord], base: Path
+) -> dict[str, Finished]:
+    """Add to `attempts` until one `_shows` the cause. Return the runs kept below `base`."""
     report_stage(CHECKERS, "trying the crash states")
-    other = None
+    kept: dict[str, Finished] = {}
     # A worker of dask may not have processes of its own.
     is_worker = multiprocessing.current_process().daemon
     executor = Inline() if is_worker else Processes(0, [__name__, *OF_REAL_RUNS], reuse=False)
+
+    def start(order: StateOrder, first: RunRecord | None = None) -> None:
+        known = {seen for state in attempts for seen in state.seen}
+        executor.start((order, first), partial(_try, order, known, base, project_folders()))
+
     with closing(executor), ExitStack() as cleanup:
         cleanup.callback(executor.stop, STOP_S)
-        while not is_cut():
+        while not (is_cut() or any(_shows(one, aim) for one in attempts)):
             while executor.has_room_for_short_call() and (order := survey.next_order()):
-                path = base / str(order.digest)
-                executor.start((order, path), partial(_try, order, path, project_folders()))
+                start(order)
             if not executor.running:
                 break
-            for outcome in executor.wait():
-                (order, path), (shown, failed) = outcome.task, outcome.result()
-                survey.learn(order, shown)
-                if failed and (not aim.causes or {*aim.causes} & {*signatures_of(failed.results)}):
-                    return failed, path
-                other = other or (failed and (failed, path))
-    return other
+            for ended in executor.wait():
+                (order, first), (record, finished) = ended.task, ended.result()
+                kept |= {record.run: finished} if finished else {}
+                if first is None and needs_second_try(record):
+                    start(order, record)
+                    continue
+                tries = [after_second_try(first, record), record] if first else [record]
+                attempts += tries
+                survey.learn(*tries)
+    return kept
 
 
-def _try(order: StateOrder, path: Path, project: list[str]) -> tuple[Shown, Finished | None]:
+def _try(
+    order: StateOrder, known: AbstractSet[Seen], base: Path, project: list[str]
+) -> tuple[RunRecord, Finished | None]:
     add_project(project)
     cut = cutting_off(inf, is_first=False, when_stopped=True)
-    with cut, interruptible(), tried_state(order) as (shown, keep):
-        if shown.valid is not False or not shown.is_news(order):
-            return shown, None
-        path.mkdir(parents=True)
-        return shown, keep(RunFolder(path))
+    with cut, interruptible(), tried_state(order) as (record, keep):
+        if not is_worth_keeping(record, known):
+            return record, None
+        (path := base / secrets.token_hex(8)).mkdir(parents=True)
+        return replace(record, run=str(path)), keep(RunFolder(path))
 
 
 def _replace_files(run: Path, other: Path) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -14,11 +14,10 @@ from cluster.worlds.disks.mounted.stream import Streamed
 from cluster.worlds.log_times import LogTimes
 from cluster.worlds.system.recorded_world import Setup
 from cluster.worlds.system.resumed_world import Membership
+from commands.campaign.judge.run_record import Seen
 from commands.campaign.project.keeping import Used
 from commands.campaign.systems.options import name_rule
-from harness.checkers.acceptance import Sighting
 from harness.checkers.run.episode_facts import INSTALLED
-from harness.checkers.signature import Cause
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import Scenario
 from nemesis.episodes.course import STUCK
@@ -63,8 +62,20 @@ class Life(msgspec.Struct, frozen=True, kw_only=True):
     first_start_ns: int
     obstacle: str = ""
     used: Used = Used()
-    causes: frozenset[tuple[Cause, bool]] = frozenset()
-    """Those of the run itself, see `causes_seen`."""
+    causes: frozenset[Seen] = frozenset()
+    """Those of the run itself."""
+
+    def dropped_stages(self) -> dict[str, str]:
+        """Return the stages of its scenario that are not among `stages`, each with the reason."""
+        recorded = {stage.name for stage in self.stages}
+        planned = [fault.value.get(STAGE) for fault in self.scenario.faults]
+        dropped = [name for name in planned if name and name not in recorded]
+        reasons = [
+            *(f"{node} {disk.cut.reason}" for node, disk in self.disks.items() if disk.cut.reason),
+            *(f"{event.node} was repaired" for event in self.trace if isinstance(event, Repaired)),
+            *(f"the nodes did not recover in the stage {name!r}" for name in dropped),
+        ]
+        return dict.fromkeys(dropped, next(iter(reasons), ""))
 
     def stage_at(self, time_ns: int) -> Stage | None:
         """Return the stage that is under way."""
@@ -102,11 +113,6 @@ class Life(msgspec.Struct, frozen=True, kw_only=True):
         """See `Node.rejoined`."""
         faults = (one for one in self.trace if isinstance(one, Fault) and one.at_ns <= time_ns)
         return any((fault.action, fault.node) == ("add", node) for fault in faults)
-
-
-def causes_seen(sightings: Iterable[Sighting]) -> frozenset[tuple[Cause, bool]]:
-    """Return the signatures, each with whether it is accepted."""
-    return frozenset((seen.signature, seen.is_accepted) for seen in sightings)
 
 
 def stages_in(history: Sequence[Operation], trace: Sequence[Event], cut_ns: int) -> list[Stage]:

@@ -12,9 +12,10 @@ from msgspec.structs import replace
 from cluster.decoding import prepared
 from cluster.worlds.log_times import LOG, TIMES, LogTimes
 from cluster.worlds.system.recorded_world import RecordedWorld
+from commands.campaign.judge.run_record import record_of
 from commands.campaign.run.outcome import Finished
 from commands.campaign.systems.execution import execute_system, judge_system, observe_in_real_time
-from commands.campaign.systems.lives.life import Life, Log, causes_seen, stages_in
+from commands.campaign.systems.lives.life import Life, Log, stages_in
 from commands.campaign.systems.observation import Observed
 from commands.campaign.systems.real_world import real_world
 from commands.campaign.systems.resolved_run import ResolvedRun
@@ -36,7 +37,7 @@ class RecordedRun:
         """See `execute_system`."""
         finished = execute_system(scenario, folder, carry_out=self._carry_out)
         if self.life:
-            causes = causes_seen(finished.results.sightings)
+            causes = record_of(finished.results).seen
             self.life = replace(self.life, used=finished.used, causes=causes)
         return finished
 

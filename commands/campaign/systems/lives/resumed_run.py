@@ -5,8 +5,9 @@ from __future__ import annotations
 import secrets
 import shutil
 import tempfile
-import time
+import traceback
 from collections.abc import Callable, Iterator
+from collections.abc import Set as AbstractSet
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
@@ -19,30 +20,34 @@ from cluster.masking.mask import Secrets
 from cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory
 from cluster.worlds.masked_folder import mask_folder
 from cluster.worlds.system.resumed_world import ResumedWorld
+from commands.campaign.judge.run_record import CONTROL, ERROR, RunRecord, Seen, record_of
+from commands.campaign.run.cutting_off import OutOfTime
+from commands.campaign.run.evidence import ERROR_FILE
 from commands.campaign.run.outcome import Finished
+from commands.campaign.run.unfinished import without_verdict
 from commands.campaign.systems.execution import (
     hashes_of_programs,
     judge_system,
     observe_in_real_time,
     store_scenario,
 )
-from commands.campaign.systems.lives.life import causes_seen
-from commands.campaign.systems.lives.states import ClusterState
+from commands.campaign.systems.lives.states import ClusterState, StateOrder
 from commands.campaign.systems.lives.stored_state import write_state
-from commands.campaign.systems.lives.survey import Shown, StateOrder
 from commands.campaign.systems.plan import SystemPlan
 from commands.campaign.systems.real_world import real_world
 from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.finding_order import summary
 from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.cut_off import STUCK_MIN_S
 from harness.checkers.run.exact_faults import ExactFaults
 from harness.checkers.run.unused_disks import UnusedDisks
+from harness.errors import HarnessError
 from harness.generator import clients, nemesis, on_threads, phases
 from harness.history.journal import Journal
 from harness.history.operation import COMPARE
 from harness.records.failure_cause import signatures_of
 from harness.scenario import Scenario
 from harness.store import RunFolder
+from harness.user_files import mistake_in_file, words_of
 from nemesis.package import Composed
 from nemesis.process import ProcessNemesis
 from nemesis.ready import ReadyNemesis
@@ -55,56 +60,87 @@ _OF_THE_LIFE: Final = (ExactFaults.name, UnusedDisks.name)
 
 
 @contextmanager
-def tried_state(order: StateOrder) -> Iterator[tuple[Shown, Callable[[RunFolder], Finished]]]:
-    """Run a state in a temporary folder. Yield what it has shown, and a function that moves the run
-    into an empty folder and returns it.
+def tried_state(order: StateOrder) -> Iterator[tuple[RunRecord, Callable[[RunFolder], Finished]]]:
+    """Run a state in a temporary folder. Yield its record, and a function that moves the run into
+    an empty folder and returns it.
     """
     with _scratch_folder() as scratch:
-        began_s = time.monotonic()
-        finished, masked = _run(order, RunFolder(scratch))
-        results = finished.results
-        shown = Shown(
-            valid=results.valid,
-            causes=causes_seen(results.sightings),
-            what=next(map(summary, results.evidence), ""),
-            took_s=time.monotonic() - began_s,
-            is_cut_off=results.is_cut_off,
-        )
+        try:
+            finished, masked = _run(order, scratch)
+        except OutOfTime:
+            raise
+        except Exception as error:  # noqa: BLE001 - a hook may need what only the recording had
+            (scratch.path / ERROR_FILE).write_text(traceback.format_exc(), "utf-8", "replace")
+            what = str(error) if isinstance(error, HarnessError) else mistake_in_file(error)
+            what = (what or words_of(error)).partition("\n")[0]
+            finished = without_verdict(order.scenario, scratch, error=what)
+            record = RunRecord(0, "unknown", "", {}, 0.0, state=ERROR, kind=order.kind, what=what)
+            keep = partial(_move, finished, scratch)
+        else:
+            record = _own_part(record_of(finished.results, kind=order.kind), order.inherited)
+            keep = partial(_keep, order.state, finished, masked, scratch)
+        yield replace(record, goals=order.goals), keep
 
-        def keep(folder: RunFolder) -> Finished:
-            results["environment"] |= hashes_of_programs(finished.used)
-            mask_folder(scratch, masked)
-            write_state(order.state, RunFolder(scratch), masked)
-            RunFolder(scratch).settle_disks(keep=True)
-            for entry in scratch.iterdir():
-                shutil.move(entry, folder.path / entry.name)
-            store_scenario(finished.scenario, folder)
-            return finished
 
-        yield shown, keep
+def is_worth_keeping(state: RunRecord, known: AbstractSet[Seen]) -> bool:
+    """Return whether a verdict may need the run of a state, beside those of the `known` causes."""
+    if state.outcome == "cut off":
+        return state.waited_s >= STUCK_MIN_S
+    is_failed_control = state.kind == CONTROL and state.outcome == "failed"
+    return not known >= state.seen or is_failed_control or state.outcome in ("unknown", "error")
 
 
 def execute_state(state: ClusterState, scenario: Scenario, folder: RunFolder) -> Finished:
     """Run a state as `execute_system` runs a scenario."""
-    with tried_state(StateOrder(state=state, scenario=scenario)) as (_, keep):
-        return keep(folder)
+    with _scratch_folder() as scratch:
+        return _keep(state, *_run(StateOrder(state, scenario), scratch), scratch, folder)
+
+
+def _own_part(record: RunRecord, of_recording: AbstractSet[Seen]) -> RunRecord:
+    """Return the record of a state without the causes that its recording had already."""
+    new = {cause for cause, _ in record.seen - of_recording}
+    inherited = {cause for cause, _ in record.seen} - new
+    if not inherited:
+        return record
+    own = tuple(one for one in record.sightings if one.signature in new)
+    causes = tuple(cause for cause in record.causes if cause not in inherited)
+    signs = tuple(sign for sign in record.signs if sign.signature not in inherited)
+    record = replace(record, sightings=own, signs=signs, causes=causes, cause="", further_causes=())
+    if record.valid is False and not causes:
+        return replace(record, valid="unknown", is_masked=True, signs=())
+    return record
+
+
+def _keep(
+    state: ClusterState, finished: Finished, masked: Secrets, scratch: RunFolder, folder: RunFolder
+) -> Finished:
+    finished.results["environment"] |= hashes_of_programs(finished.used)
+    mask_folder(scratch.path, masked)
+    write_state(state, scratch, masked)
+    return _move(finished, scratch, folder)
+
+
+def _move(finished: Finished, scratch: RunFolder, folder: RunFolder) -> Finished:
+    scratch.settle_disks(keep=True)
+    for entry in scratch.path.iterdir():
+        shutil.move(entry, folder.path / entry.name)
+    store_scenario(finished.scenario, folder)
+    return finished
 
 
 @contextmanager
-def _scratch_folder() -> Iterator[Path]:
+def _scratch_folder() -> Iterator[RunFolder]:
     """If this process is killed, the next run removes the folder."""
     path = Path(tempfile.gettempdir(), f"reprise-state-{secrets.token_hex(8)}")
     with closing(ChangeLog(changes_directory(), path.name)) as changes:
         changes.open(Change("folder", str(path)))
         path.mkdir(mode=0o711)  # nodes may run as another user
-        yield path
+        yield RunFolder(path)
 
 
 def _run(order: StateOrder, folder: RunFolder) -> tuple[Finished, Secrets]:
     run, state = resolve(order.scenario), order.state
     run.system.settle_s = max(run.system.settle_s, _SETTLE_MIN_S)
-    if order.patience_s:
-        run.system.recovery_timeout_s = order.patience_s
     make = partial(ResumedWorld, state.cluster)
     world = real_world(run, folder.path, make=make, home=state.cluster.home)
     assert isinstance(world, ResumedWorld)

@@ -22,10 +22,13 @@ from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
 from cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
+from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, Kind, Seen
+from commands.campaign.project.keeping import Used
 from commands.campaign.systems.lives.life import Life, Log
 from commands.campaign.systems.lives.moments import Moment
 from harness.history.operation import NEMESIS, Operation
 from harness.records.cluster_states import AroundCrash, ClusterCrash, Loss
+from harness.scenario import Scenario
 from workloads.resuming import cut_history
 
 _SHOWN: Final = 5
@@ -53,9 +56,26 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def digest(self) -> int:
-        """Equal for states with the same disks, members and answers, within one process."""
-        nodes = [(node.disk.digest, node.membership) for node in self.cluster.nodes.values()]
-        return hash((*nodes, sum(event.type == "ok" for event in self.history)))
+        """Equal for states with the same disks, boots, members and answers, within one process."""
+        nodes = self.cluster.nodes.values()
+        parts = [(node.disk.digest, node.boot_id, node.membership) for node in nodes]
+        return hash((*parts, sum(event.type == "ok" for event in self.history)))
+
+
+class StateOrder(msgspec.Struct, frozen=True, eq=False):
+    """One state to try. Its `scenario` is the test of a fix, should it fail."""
+
+    state: ClusterState
+    scenario: Scenario
+    used: Used = Used()
+    inherited: frozenset[Seen] = frozenset()
+    """The causes of its recording."""
+    goals: tuple[str, ...] = ()
+
+    @property
+    def kind(self) -> Kind:
+        """Which kind of attempt it makes."""
+        return CONTROL if self.state.crash.kind == CONTROL else CRASH_STATE
 
 
 def crash_at(life: Life, moment: Moment, kind: str, loss: Loss, draw: int = 0) -> Crash:

@@ -1,35 +1,31 @@
-"""Decide which crash state is tried next, and count what all have shown. Pure.
+"""Decide which crash state is tried next, and which goals the recordings have shown. Pure.
 
 Each recording begins with its *control*: the state of a crash that the recorded run has really
-survived. If that fails, the nodes depend on something that was not recorded, and no state of theirs
-can be trusted. Then each new kind of moment gets a kill and a power loss.
+survived. If that fails twice, the nodes may depend on something that was not recorded, and no state
+of theirs can be trusted. Then each kind of moment gets a kill and a power loss.
 """
 
 from __future__ import annotations
 
-from collections import Counter, deque
-from collections.abc import Iterator
+from collections import Counter, defaultdict, deque
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 from random import Random
-from statistics import median
 from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
 from cluster.trace import Started, Stopped
 from cluster.worlds.disks.file_kinds import kind_of_path
-from commands.campaign.project.keeping import Used
+from commands.campaign.judge.goals import Ages, Goal, turn_by_age
+from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, RECORDING, REPLACED, RunRecord
 from commands.campaign.systems.lives.life import Life
 from commands.campaign.systems.lives.moments import Moment, in_first_stage, moments_by_kind
-from commands.campaign.systems.lives.states import ClusterState, Crash, build_states, crash_at
-from harness.checkers.checker import Valid
-from harness.checkers.signature import Cause
+from commands.campaign.systems.lives.states import Crash, StateOrder, build_states, crash_at
 from harness.records.cluster_states import ClusterCrash, Loss, StateCounts
 from harness.scenario import Scenario, StateAim
 from nemesis.episodes.life import CRASH_OF_ALL, STAGE
 
-_CONTROL: Final = "control"
 _FURTHER_ROUNDS: Final = 2
 """Then a new recording is worth more, with its other workload and timing."""
 _AIMED_MOMENTS: Final = 8
@@ -37,90 +33,77 @@ _KILLS_AHEAD: Final = 3
 """Kills go through the kinds so many times as fast as power losses, which every seed ends with."""
 _BUILT_MAX, _BUILT_BYTES = 100, 1 << 31
 """So many states are built at once; fewer if their sizes would add up to more."""
-_PATIENCE_MIN_S, _PATIENCE_TIMES = 3.0, 3
+_AT: Final = " at "
 
 
-class StateOrder(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """One state to try. Its `scenario` is the test of a fix, should it fail."""
-
-    state: ClusterState
-    scenario: Scenario
-    used: Used = Used()
-    known: frozenset[tuple[Cause, bool]] = frozenset()
-    """The causes that have a stored run, see `causes_seen`."""
-    digest: int = 0
-    may_hurry: bool = True
-    patience_s: float = 0.0
-    """In place of the recovery timeout, once a cause is known that waits it out; 0: none."""
-
-    @property
-    def is_control(self) -> bool:
-        """Whether a failure is one of the recording, and not of the program."""
-        return self.state.crash.kind == _CONTROL
-
-
-class Shown(msgspec.Struct, frozen=True, kw_only=True):
-    """What a state has shown. `what` is its first finding."""
-
-    valid: Valid
-    causes: frozenset[tuple[Cause, bool]] = frozenset()
-    what: str = ""
-    took_s: float = 0.0
-    is_cut_off: bool = False
-
-    def was_hurried(self, order: StateOrder) -> bool:
-        """Return whether a timeout may have ended a wait that the system allows."""
-        return 0 < order.patience_s <= self.took_s
-
-    def is_news(self, order: StateOrder) -> bool:
-        """Return whether it has a certain cause that no stored run has."""
-        return bool(self.causes - order.known) and not (order.is_control or self.was_hurried(order))
+def goal_of(kind: str, loss: Loss) -> str:
+    """Return the name of the goal that is one kind of crash with one kind of loss."""
+    return f"{loss}{_AT}{kind}"
 
 
 class Survey:
     """Goes through one recording after the other. Without `power` it tries only kills."""
 
-    def __init__(self, *, power: bool) -> None:
+    def __init__(self, *, power: bool, earlier: Ages | None = None) -> None:
         self._losses: tuple[Loss, ...] = ("kill", "power loss") if power else ("kill",)
-        self._counts = StateCounts()
-        self.is_trusted = True
-        """Whether the states stand for all crashes, so that no real ones need to be aimed."""
+        self._earlier = earlier or {}
+        self.covered: set[str] = set()
+        self.newest: list[str] = []
+        """The goals that the newest recording has."""
+        self.recordings = 0
         self.is_blocked = False
         """Whether no further recording would give states either."""
         self._life: Life | None = None
         self._crashes: deque[Crash] = deque()
         self._orders: deque[StateOrder] = deque()
-        self._equals: dict[int, list[tuple[str, Loss]] | None] = {}
-        """By digest, what the states of this recording stand for; None once one has its verdict."""
+        self._goals: dict[str, Goal] = {}
+        self._digests: set[str] = set()
+        """Those of the states that this recording has given."""
         self._awaits_control = False
-        self._open: dict[str, set[Loss]] = {}
-        """Each kind that was seen -> the losses that have no verdict yet."""
         self._under_way: Counter[str] = Counter()
-        self._known: frozenset[tuple[Cause, bool]] = frozenset()
-        self._passing_s: deque[float] = deque(maxlen=20)
-        self._slowest_cause_s = 0.0
+        self._gaps: dict[str, None] = {}
+        self._stages: dict[str, str] = {}
+        """Each stage -> why no recording has it; empty if one has."""
 
     @property
-    def counts(self) -> StateCounts:
-        """What was tried so far."""
-        tried = sum(not losses for losses in self._open.values())
-        return replace(self._counts, kinds=len(self._open), kinds_tried=tried)
+    def goals(self) -> list[Goal]:
+        """The crashes that were seen, or tried on earlier nights, as far as they can be tried."""
+        earlier = {name: Goal(name, CRASH_STATE) for name in self._of_crashes(self._earlier)}
+        goals = (earlier | self._goals).values()
+        return [goal for goal in goals if not self.is_blocked or self.was_tried(goal.name)]
+
+    @property
+    def gaps(self) -> list[str]:
+        """What no state can stand for, with the reasons."""
+        dropped = defaultdict(list)
+        for stage, reason in self._stages.items():
+            dropped[reason].append(stage)
+        lacks = [
+            f"the crash states lack {', '.join(dropped[why])}: {why}" for why in dropped if why
+        ]
+        return [*self._gaps, *([] if self.is_blocked else lacks)]
 
     @property
     def is_done(self) -> bool:
         """Whether the newest recording has no further state to hand out."""
         return not (self._crashes or self._orders or self._awaits_control)
 
-    def take(self, life: Life, *, goes_further: bool = False) -> None:
-        """Plan the new kinds of `life`, or those that its scenario aims at. If it `goes_further`,
-        other moments and partial losses follow.
+    def was_tried(self, goal: str) -> bool:
+        """Return whether this search or an earlier night has tried `goal`."""
+        return goal in self._earlier or self._goals[goal].is_in(self.covered)
+
+    def take(self, life: Life, *, repeats: bool = True, goes_further: bool = False) -> None:
+        """Plan the new kinds of `life`, or those that its scenario aims at. Those of earlier nights
+        follow if it `repeats`, and other moments and partial losses if it `goes_further`.
         """
-        self._counts.recordings += 1
-        self._known |= life.causes
-        self._life = life
-        self._equals = {digest: kinds for digest, kinds in self._equals.items() if kinds}
+        self.recordings += 1
+        self._life, self._digests = life, set()
+        for stage, reason in life.dropped_stages().items():
+            self._stages.setdefault(stage, reason)
+        self._stages |= {stage.name: "" for stage in life.stages}
         if control := self._control_of(life):
-            self._crashes = deque([control, *self._plan(life, goes_further=goes_further)])
+            planned = self._plan(life, repeats=repeats, goes_further=goes_further)
+            self._crashes = deque([control, *planned])
 
     def next_order(self) -> StateOrder | None:
         """Return the next state; None if there is none for now."""
@@ -129,77 +112,87 @@ class Survey:
         if self._awaits_control or not self._orders:
             return None
         order = self._orders.popleft()
-        self._awaits_control = order.is_control
-        self._under_way[order.state.crash.kind] += 1
-        patience_s = self._patience_s() if order.may_hurry else 0.0
-        return replace(order, known=self._known, patience_s=patience_s)
+        self._awaits_control = order.kind == CONTROL
+        self._under_way.update(order.goals)
+        return order
 
-    def learn(self, order: StateOrder, shown: Shown) -> None:
-        """Take the outcome of a state."""
-        crash, counts = order.state.crash, self._counts
-        self._under_way[crash.kind] -= 1
-        is_known = bool(shown.causes) and shown.causes <= self._known
-        has_passed = shown.valid is True and not shown.causes
-        if has_passed:
-            self._passing_s.append(shown.took_s)
-        if shown.is_cut_off and not shown.is_news(order):
-            counts.cut_off += 1
+    def recall(self, attempts: Sequence[RunRecord]) -> None:
+        """Take what an interrupted search has tried."""
+        self.covered.update(name for one in attempts for name in one.covered)
+        self.recordings += sum(one.kind == RECORDING and bool(one.covered) for one in attempts)
+        self._goals |= {name: Goal(name, CRASH_STATE) for name in self._of_crashes(self.covered)}
+
+    def learn(self, *tries: RunRecord) -> None:
+        """Take the records of all tries of a state."""
+        failed = [one for one in tries if one.kind == CONTROL and one.outcome == "failed"]
+        record = [*tries, *failed][-1]
+        self._under_way.subtract(record.goals)
+        self.covered.update(record.covered)
+        if record.kind != CONTROL or record.outcome == "cut off":
             return
-        if order.is_control:
-            self._awaits_control = False
-            if not (shown.valid is True or is_known):
-                self._block(
-                    f"a crash that the nodes have survived fails when rebuilt: {shown.what}"
-                )
-            return
-        if shown.was_hurried(order) and not (has_passed or is_known):
-            self._orders.appendleft(replace(order, may_hurry=False))
-            return
-        counts.states += 1
-        counts.power_losses += crash.loss != "kill"
-        if shown.causes:
-            self._known |= shown.causes
-            self._slowest_cause_s = max(self._slowest_cause_s, shown.took_s)
-            counts.failed += shown.valid is False
-            counts.accepted += shown.valid is not False
-        elif not has_passed:
-            counts.unknown += 1
-            if counts.unknown == 1:
-                self._note(f"a crash state proved nothing: {shown.what}")
-            self._equals.pop(order.digest, None)
-            return
-        for kind, loss in self._equals[order.digest] or ():
-            self._open.get(kind, set()).discard(loss)
-        self._equals[order.digest] = None
+        self._awaits_control = False
+        if record.outcome in ("failed", "error"):
+            self._block(f"a crash that the nodes have survived fails when rebuilt: {record.what}")
+        elif record.outcome == "unknown":  # the next recording may have more luck
+            self._crashes.clear()
+            self._orders.clear()
+
+    def counts(self, attempts: Sequence[RunRecord]) -> StateCounts:
+        """Return how far these attempts have come."""
+        states = [one for one in attempts if one.kind == CRASH_STATE and one.state != REPLACED]
+        ended = [one for one in states if one.outcome != "cut off"]
+        covered = {name for one in attempts for name in one.covered}
+        kinds, untried, earlier = set[str](), set[str](), set[str]()
+        for goal in self.goals:
+            kinds.add(kind := goal.name.partition(_AT)[2])
+            if not goal.is_in(covered):
+                (earlier if goal.name in self._earlier else untried).add(kind)
+        outcomes = Counter(one.outcome for one in ended)
+        accepted = sum(bool(one.accepted_causes) and one.outcome != "failed" for one in ended)
+        return StateCounts(
+            recordings=self.recordings,
+            kinds=len(kinds),
+            kinds_tried=len(kinds - untried),
+            kinds_tried_earlier=len(earlier - untried),
+            states=len(ended),
+            power_losses=sum(
+                not goal.startswith("kill") for one in ended for goal in one.goals[:1]
+            ),
+            failed=outcomes["failed"],
+            accepted=accepted,
+            inherited=sum(one.outcome == "masked" and not one.accepted_causes for one in ended),
+            unknown=outcomes["unknown"] + outcomes["error"],
+            cut_off=len(states) - len(ended),
+            gaps=self.gaps,
+        )
+
+    def _of_crashes(self, goals: Iterable[str]) -> list[str]:
+        losses = tuple(goal_of("", loss) for loss in self._losses)
+        return [name for name in goals if name.startswith(losses)]
 
     def _control_of(self, life: Life) -> Crash | None:
         """Note the gaps of `life`, and return its control if it can have states."""
-        for node, disk in life.disks.items():
-            if disk.cut.reason:
-                self._note(f"a recording was cut short, because {node} {disk.cut.reason}")
-                self.is_trusted = False
-                break
         obstacle = life.obstacle
         if file := life.mapped_file():
             # A kill keeps such writes, but the recording has them only from their writeback on.
             mapped = f"{kind_of_path(file)} is written through memory"
             self._losses = tuple(loss for loss in self._losses if loss != "kill")
-            self.is_trusted = False
             if self._losses:
-                self._note(f"the crash states have no kills: {mapped}")
+                self._gaps[f"the crash states have no kills: {mapped}"] = None
             else:
                 obstacle = obstacle or mapped
         stage = next((stage for stage in life.stages if stage.name == CRASH_OF_ALL), None)
         if obstacle or stage is None:
-            self._block(obstacle or f"the recording has no complete {CRASH_OF_ALL}")
+            reason = life.dropped_stages().get(CRASH_OF_ALL, "it was not planned")
+            self._block(obstacle or f"the recording lacks the {CRASH_OF_ALL}: {reason}")
             return None
         later = (event for event in life.trace if event.at_ns >= stage.begin_ns)
         until_start = takewhile(lambda event: not isinstance(event, Started), later)
         ends_ns = [event.at_ns for event in until_start if isinstance(event, Stopped)]
         at_ns = max(ends_ns, default=stage.begin_ns)
-        return Crash(at_ns, next(iter(life.disks)), stage.name, _CONTROL, "kill")
+        return Crash(at_ns, next(iter(life.disks)), stage.name, CONTROL, "kill")
 
-    def _plan(self, life: Life, *, goes_further: bool) -> Iterator[Crash]:
+    def _plan(self, life: Life, *, repeats: bool, goes_further: bool) -> Iterator[Crash]:
         aim, draw = life.scenario.drawn.states, Random(life.scenario.seed)  # noqa: S311 - it must repeat
         found = moments_by_kind(life, aim.stage if aim else "")
         kinds = {str(kind): moments for kind, moments in found.items()}
@@ -210,16 +203,19 @@ class Survey:
 
         if aim and aim.kind in kinds and (aim.loss != "kill" or "kill" in self._losses):
             yield from (crash(aim.kind, aim.loss) for _ in range(_AIMED_MOMENTS))
-        firsts = []
+        firsts, self.newest = [], []
         for rank, kind in enumerate(kinds, 1):
-            untried = self._open.setdefault(kind, {*self._losses})
             moment = draw.choice(in_first_stage(life, kinds[kind]))
-            firsts += [
-                (rank if loss == "kill" else _KILLS_AHEAD * rank, crash(kind, loss, moment))
-                for loss in self._losses
-                if loss in untried and not self._under_way[kind]
-            ]
-        yield from (first for _, first in sorted(firsts))
+            for loss in self._losses:
+                self.newest.append(name := goal_of(kind, loss))
+                goal = self._goals.setdefault(name, Goal(name, CRASH_STATE))
+                is_due = not goal.is_in(self.covered) and (repeats or name not in self._earlier)
+                if is_due and not self._under_way[name]:
+                    turn = rank if loss == "kill" else _KILLS_AHEAD * rank
+                    firsts.append(
+                        (turn_by_age(name, self._earlier), turn, crash(kind, loss, moment))
+                    )
+        yield from (first for *_, first in sorted(firsts))
         partial: tuple[Loss, ...] = ("partial loss",) if "power loss" in self._losses else ()
         if aim and aim.loss == "partial loss":  # a fix may have changed the kind that has failed
             yield from (crash(kind, aim.loss) for kind in kinds)
@@ -232,36 +228,26 @@ class Survey:
         size = sum(len(disk.data) for disk in life.disks.values())
         count = min(_BUILT_MAX, _BUILT_BYTES // (size + 1) + 1, len(self._crashes))
         for state in build_states(life, [self._crashes.popleft() for _ in range(count)]):
-            crash, scenario = state.crash, _aimed_at(life, state.crash)
-            order = StateOrder(state=state, scenario=scenario, used=life.used, digest=state.digest)
-            if order.is_control:
-                self._orders.append(replace(order, may_hurry=False))
-            elif order.digest not in self._equals:
-                self._equals[order.digest] = [(crash.kind, crash.loss)]
-                self._orders.append(order)
-            elif waiting := self._equals[order.digest]:
-                waiting.append((crash.kind, crash.loss))
+            name, digest = goal_of(state.crash.kind, state.crash.loss), f"state {state.digest}"
+            if state.crash.kind == CONTROL:
+                goals: tuple[str, ...] = ()
+            elif digest not in self._digests:
+                self._digests.add(digest)
+                goals = (name, digest)
             else:
-                self._open[crash.kind].discard(crash.loss)
-
-    def _patience_s(self) -> float:
-        """So one bug in many states costs one timeout. A new cause gets the whole time again."""
-        if not self._passing_s:
-            return 0.0
-        patience_s = max(_PATIENCE_MIN_S, _PATIENCE_TIMES * median(self._passing_s))
-        return patience_s if self._slowest_cause_s > 2 * patience_s else 0.0
+                if name in self._goals and not self._goals[name].is_in(self.covered):
+                    self._goals[name] = Goal(name, CRASH_STATE, equal_to=digest)
+                continue
+            order = StateOrder(state, _aimed_at(life, state.crash), life.used, life.causes, goals)
+            self._orders.append(order)
 
     def _block(self, reason: str) -> None:
-        self._note(f"no {'further ' if self._counts.states else ''}crash states: {reason}")
-        self.is_trusted, self.is_blocked = False, True
+        self._gaps[
+            f"no {'further ' if self._of_crashes(self.covered) else ''}crash states: {reason}"
+        ] = None
+        self.is_blocked = True
         self._crashes.clear()
         self._orders.clear()
-        if not self._counts.states:
-            self._open.clear()
-
-    def _note(self, gap: str) -> None:
-        if gap not in self._counts.gaps:
-            self._counts.gaps.append(gap)
 
 
 def _aimed_at(life: Life, crash: ClusterCrash) -> Scenario:

@@ -1,6 +1,6 @@
-"""What a search remembers of a run, and the states in which a run can end. Pure.
+"""What is remembered of an attempt, and the outcome with which it has ended.
 
-ARCHITECTURE.md explains the states. Their values are stored by nights and printed in JSON.
+The values of states and kinds are stored by nights, and printed in JSON.
 """
 
 from __future__ import annotations
@@ -10,23 +10,36 @@ from typing import Any, Final, Literal
 import msgspec
 from msgspec.structs import force_setattr
 
-from cluster.old_fields import OldFields
 from cluster.worlds.errors import SETUP_TIMED_OUT
-from commands.campaign.search.attempt import Attempt, How
-from commands.campaign.search.joint_workloads import is_excused
-from commands.campaign.systems.lives.life import Life
-from commands.campaign.systems.lives.survey import Shown
 from harness.checkers.acceptance import Sighting
 from harness.checkers.checker import Valid
 from harness.checkers.finding_order import summary
 from harness.checkers.old_causes import cause_from_stored
 from harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
+from harness.checkers.run.episode_facts import ENTRIES_DONE
 from harness.checkers.signature import Cause
 from harness.generator import SECOND_NS
 from harness.records.cause_groups import signatures_in
 from harness.records.coverage import Cell
 from harness.records.signs import Sign, signs_of
 from harness.run_result import RunResult
+
+Outcome = Literal["passed", "failed", "masked", "unknown", "error", "cut off"]
+"""An attempt is *masked* if a cause that is accepted, or not its own, kept it from a verdict."""
+
+Kind = Literal["seed", "trial", "recording", "control", "crash state"]
+"""An aimed run is a seed that has judged crash states of its own."""
+SEED: Final = "seed"
+RECORDING: Final = "recording"
+"""A seed whose file operations are recorded for crash states."""
+CONTROL: Final = "control"
+"""The state of a crash that its recording has really survived."""
+
+Seen = tuple[Cause, bool]
+"""A signature, and whether it is accepted. That depends on the faults before each finding."""
+
+How = Literal["fresh", "again", "altered"]
+"""How a search chose an attempt."""
 
 State = Literal[
     "", "trial", "replaced", "late", "not started", "error", "cut off", "unchecked", "crash state"
@@ -36,7 +49,7 @@ COUNTED: Final = ""
 TRIAL: Final = "trial"
 """It tried whether joint workloads share data, and shows nothing against the program."""
 REPLACED: Final = "replaced"
-"""Too little happened in it, and the second try of its seed has a verdict."""
+"""It proved nothing, and its second try counts in its place."""
 LATE: Final = "late"
 """It was simulated ahead of the seed at which the search stopped."""
 NOT_STARTED: Final = "not started"
@@ -48,12 +61,15 @@ UNCHECKED: Final = "unchecked"
 """The search ended first, and had no time to check its history."""
 
 CRASH_STATE: Final = "crash state"
-"""It began from a crash in a recorded seed, and has a new cause. Other states are only counted."""
-_CUT_CAUSE: Final = Cause(BUDGET, "unknown")
+"""It began from a crash in a recording, and has a verdict."""
+
+OF_RECORDINGS: Final = (CONTROL, CRASH_STATE)
+"""The kinds of attempt that begin from a crash in a recording."""
+CUT_CAUSE: Final = Cause(BUDGET, "unknown")
 
 
 class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a search remembers of a run.
+    """What is remembered of an attempt.
 
     `cause` is empty if the run was valid, `run` (its folder) if it was not stored.
     """
@@ -75,20 +91,24 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     cpu_parts: dict[str, float] = {}
     """See `Finished.cpu_parts`."""
     state: State = msgspec.field(default=COUNTED, name="aside")
+    kind: Kind = SEED
+    goals: tuple[str, ...] = ()
+    """Those that it was made for, apart from entries of the list."""
     what: str = ""
-    """Of a run without results: why. Of a trial: what it tried and found. Of one that was cut
-    off: its overdue work.
+    """Of a run without results: why. Of a trial or a crash state: what it found. Of a seed that was
+    cut off: its overdue work.
     """
     first_start_s: float = 0.0
     waited_s: float = 0.0
-    """If it was cut off: see `harness.checkers.run.cut_off.WAITED`."""
+    """See `harness.checkers.run.cut_off.WAITED`."""
     further_causes: tuple[str, ...] = ()
     blocks_pass: bool = False
     """Whether it is unknown for a reason that no number of valid seeds makes up for."""
     sightings: tuple[Sighting, ...] = ()
     is_complete: bool = False
     is_masked: bool = False
-    """See `RunResult` for these three."""
+    needs_more_time: bool = False
+    """See `RunResult` for these four."""
     causes: tuple[Cause, ...] = ()
     """Those that are not accepted, the main one first. `cause` and `further_causes` are their
     texts, which is all that earlier releases stored.
@@ -112,19 +132,53 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         return tuple(dict.fromkeys(one.signature for one in self.sightings if one.is_accepted))
 
     @property
-    def is_judged(self) -> bool:
-        """Whether it has shown what its faults did."""
-        return self.valid != "unknown" and not self.is_masked
+    def seen(self) -> frozenset[Seen]:
+        """All its causes."""
+        return frozenset((one.signature, one.is_accepted) for one in self.sightings)
 
     @property
-    def is_late_setup(self) -> bool:
-        """Whether it has not begun only because the system's `setup` timed out."""
-        return self.state == NOT_STARTED and SETUP_TIMED_OUT in self.what
+    def outcome(self) -> Outcome:
+        """How it has ended."""
+        if self.state in (CUT_OFF, UNCHECKED):
+            return "cut off"
+        if self.state in (NOT_STARTED, ERROR):
+            return "error"
+        if self.valid == "unknown":
+            return "masked" if self.is_masked else "unknown"
+        return "passed" if self.valid else "failed"
+
+    @property
+    def is_judged(self) -> bool:
+        """Whether it has shown what its faults did."""
+        return self.outcome in ("passed", "failed")
+
+    @property
+    def covered(self) -> tuple[str, ...]:
+        """The goals that it has tried. An accepted cause would stop a second attempt too."""
+        if self.is_judged:
+            return (*self.goals, *self.facts.get(ENTRIES_DONE, ()))
+        return self.goals if self.outcome == "masked" and self.accepted_causes else ()
+
+    @property
+    def may_be_replaced(self) -> bool:
+        """Whether it proved nothing, and has nothing that a second try could hide."""
+        is_lost_state = self.outcome == "error" and self.kind in OF_RECORDINGS
+        return self.needs_more_time or self.may_start_later or is_lost_state
+
+    @property
+    def speaks_of_program(self) -> bool:
+        """Whether its causes are the program's. Those of a control may be the recording's."""
+        return self.state != TRIAL and self.kind != CONTROL
+
+    @property
+    def may_start_later(self) -> bool:
+        """Whether a failed start may be bad luck: `setup` timed out, or others have worked."""
+        return self.state == NOT_STARTED and (SETUP_TIMED_OUT in self.what or bool(self.goals))
 
     @property
     def is_failure(self) -> bool:
         """Whether it makes its search invalid."""
-        return self.valid is False and self.state != TRIAL
+        return self.valid is False and self.speaks_of_program
 
     @property
     def is_finding(self) -> bool:
@@ -132,76 +186,31 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.is_failure or self.blocks_pass
 
 
-class AttemptResult(msgspec.Struct, metaclass=OldFields, frozen=True):
-    """The record of an attempt, with what the search needs only until it has planned the next."""
-
-    attempt: Attempt
-    record: RunRecord
-    cells: list[Cell]
-    plan: dict[str, list[int]]
-    checkers: dict[str, Any] = {}
-    needs_more_time: bool = False
-    took_s: float = 0.0
-    archive: bytes = b""
-    """The files of a run that is on its way from another machine."""
-    life: Life | None = None
-    shown: Shown | None = None
-    """The one for a recorded seed, the other for a crash state."""
-    brief = property(lambda self: self.record)  # its old name
-
-    def with_record(self, **changes: Any) -> AttemptResult:
-        """Return a copy whose record has these `changes`."""
-        return msgspec.structs.replace(self, record=msgspec.structs.replace(self.record, **changes))
-
-
-def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptResult:
-    """Return the result of a run that was judged; `run` is its folder if it is stored."""
-    is_finding = results.valid is False or results.blocks_pass
-    state: State = COUNTED
-    if results.is_cut_off and not is_finding:
-        state = CUT_OFF
-    elif attempt.is_trial and (not is_finding or is_excused(results)):
-        state = TRIAL
-    causes = [_CUT_CAUSE] if state == CUT_OFF else signatures_in(results)
-    record = RunRecord(
-        seed=attempt.scenario.seed,
+def record_of(results: RunResult, run: str = "", kind: Kind = SEED) -> RunRecord:
+    """Return the record of a run that was judged; `run` is its folder if it is stored."""
+    is_cut_off = results.is_cut_off and not (results.valid is False or results.blocks_pass)
+    state: State = CRASH_STATE if kind in OF_RECORDINGS else COUNTED
+    what = results.facts.get(OVERDUE_WORK, "")
+    if state == CRASH_STATE and results.valid is not True:
+        what = next(map(summary, results.evidence), "")
+    return RunRecord(
+        seed=results.seed,
         valid=results.valid,
         fingerprint="" if results.is_cut_off else results.fingerprint,
         facts=results.facts,
         cpu_s=0.0,
-        how=attempt.how,
-        causes=tuple(causes),
+        causes=(CUT_CAUSE,) if is_cut_off else tuple(signatures_in(results)),
         signs=signs_of(results),
         run=run,
-        longer=attempt.is_second_try,
-        state=state,
-        what=_trial_words(results) if state == TRIAL else results.facts.get(OVERDUE_WORK, ""),
+        state=CUT_OFF if is_cut_off else state,
+        kind=kind,
+        what=what,
         first_start_s=results.first_start_ns / SECOND_NS,
-        waited_s=results.facts.get(WAITED, 0.0)
-        if results.is_cut_off and not results.is_masked
-        else 0.0,
-        blocks_pass=results.blocks_pass and state == COUNTED,
+        waited_s=0.0 if results.is_masked else results.facts.get(WAITED, 0.0),
+        blocks_pass=results.blocks_pass,
         sightings=tuple(results.sightings),
         is_complete=results.is_complete,
         is_masked=results.is_masked,
+        needs_more_time=results.needs_more_time and not results.is_cut_off,
         user_checkers=tuple(name for name, one in results.checkers.items() if one.user_defined),
     )
-    needs_more_time = results.needs_more_time and not results.is_cut_off
-    return AttemptResult(attempt, record, [], {}, results.checkers, needs_more_time)
-
-
-def _trial_words(results: RunResult) -> str:
-    what = f"{results.workload} without faults"
-    if results.valid is True:
-        return what
-    what += "".join(f": {summary(one)}" for one in results.evidence[:1])
-    if is_excused(results):
-        what += ". These workloads share keys or a table: one has read what only another wrote"
-    return what
-
-
-def without_results(attempt: Attempt, state: State, what: str, run: str = "") -> AttemptResult:
-    """Return the result of a run that was never judged; the folder `run` has what it left."""
-    seed, causes = attempt.scenario.seed, (_CUT_CAUSE,) if state == UNCHECKED else ()
-    record = RunRecord(seed, "unknown", "", {}, 0.0, causes=causes, run=run, state=state, what=what)
-    return AttemptResult(attempt, record, [], {})

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
+from commands.campaign.judge.run_record import RunRecord
 from commands.campaign.run.outcome import fact_total
-from commands.campaign.search.run_record import RunRecord
 from harness.checkers.run.episode_facts import LAST_EPISODE
 
 _NOT_SUMMED: Final = ("latency_ns", "ok_fraction", LAST_EPISODE)

@@ -1,6 +1,4 @@
-"""Crashes of a node in a running cluster: which are explored, which one is suspected, and what
-counts as a finding.
-"""
+"""Crashes of a node in a running cluster: which are explored, and what counts as a finding."""
 
 from __future__ import annotations
 
@@ -11,18 +9,17 @@ import pytest
 from cluster.ledger import LedgerRecord
 from cluster.trace import Fault
 from cluster.worlds.disks.mounted.crash_gate import CrashGate
-from commands.campaign.explore.cluster_crashes import (
-    _Exploration,
-    cluster_crashes,
-    crashes_in,
-    explore_cluster,
-    suspect,
-    verdict_of,
-)
+from cluster.worlds.world import DiskCrash
+from commands.campaign.judge.run_record import RunRecord
+from commands.campaign.judge.verdict import judge
+from commands.campaign.search.attempt_result import AttemptResult
+from commands.campaign.search.file_crashes import FileCrashes
 from harness.checkers.checker import Run
+from harness.checkers.run.episode_facts import PLACES
 from harness.checkers.run.rejoin import Rejoin
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import Scenario
+from nemesis.episodes.place_watch import file_places
 
 SECOND_NS = 1_000_000_000
 
@@ -33,17 +30,42 @@ def ledger(*operations: str) -> list[LedgerRecord]:
     return [LedgerRecord(number, *pair) for number, pair in enumerate(words, 1)]
 
 
+def explorer(**how: Any) -> FileCrashes:
+    scenario = Scenario(workload="set", system="etcd", world="local", nodes=3)
+    return FileCrashes(scenario, 3600, **{"restart": False, "power": False, "most": None, **how})
+
+
+def watched(search: FileCrashes, **seen: list[LedgerRecord]) -> list[str]:
+    """Let the next run see these operations of each role, and return its steps."""
+    attempt = search.next_attempt()
+    places = {
+        f"system {role}": {str(one): count for one, count in file_places(done, "serving").items()}
+        for role, done in seen.items()
+    }
+    record = RunRecord(0, True, "", {PLACES: places}, 0.0)
+    search.learn_from_seed(AttemptResult(attempt, record, [], {}))
+    return attempt.scenario.faults[0].value["steps"]
+
+
+def planned(search: FileCrashes) -> list[Any]:
+    return [attempt.scenario.faults[0] for attempt in iter(search.next_attempt, None)]
+
+
 def test_rare_operations_come_first_and_each_kind_once_before_any_twice() -> None:
     """A limit on the number of crashes then leaves out what differs least from what was tried."""
     records = ledger("create wal/2", "write wal/1", "fsync wal/1", "write wal/2", "rename db")
+    search = explorer(power=True)
 
-    found = cluster_crashes({"leader": records, "follower": records[:2]}, power=True)
+    watched(search, leader=records, follower=records[:2] * 2)
 
-    assert [f"{one.target} {one.crash.operation} {one.crash.number}" for one in found] == [
-        *("leader fsync 1", "leader rename 1", "follower write 1", "leader write 1"),
+    found = planned(search)
+    assert [
+        f"{one.targets[0]} {one.value['operation']} {one.value['number']}" for one in found
+    ] == [
+        *("leader rename 1", "follower write 1", "leader fsync 1", "leader write 1"),
         "leader write 2",
     ]
-    assert all(one.crash.power for one in found)
+    assert all(one.value["power"] and one.value["rejoin"] for one in found)
 
 
 @pytest.mark.parametrize(
@@ -62,11 +84,11 @@ def test_rare_operations_come_first_and_each_kind_once_before_any_twice() -> Non
 )
 def test_files_with_other_numbers_are_of_the_same_kind(path: str, alike: str, other: str) -> None:
     """The armed crash strikes at them, in whichever order another run writes them."""
-    [found] = cluster_crashes({"n1": ledger(f"write {path}")}, power=False)
+    [place] = file_places(ledger(f"write {path}"), "serving")
 
     def struck_at(name: str) -> bool:
         gate = CrashGate(lambda _strike: None)
-        gate.arm(found.crash)
+        gate.arm(DiskCrash("write", place.files))
         return gate.meet("write", name) is not None
 
     assert struck_at(path)
@@ -74,36 +96,23 @@ def test_files_with_other_numbers_are_of_the_same_kind(path: str, alike: str, ot
     assert not struck_at(other)
 
 
-@pytest.mark.parametrize(
-    ("renames_after_s", "recorded_s", "waits_s", "no_rename_in_s"),
-    [(1, [2], [2], 0), (20, [2, 30], [30], 0), (60, [2, 30], [], 30)],
-)
-def test_a_record_without_a_rename_is_followed_by_a_longer_one(
-    monkeypatch, renames_after_s, recorded_s, waits_s, no_rename_in_s
-) -> None:
-    """A crash waits as long for its rename; and if there is none, the result says so."""
-    records, faults = [], []
+@pytest.mark.parametrize(("renames", "waits_s"), [(["rename db"], [30, 2]), ([], [2])])
+def test_a_run_without_a_rename_is_followed_by_a_longer_one(renames, waits_s) -> None:
+    """A crash waits as long for its rename."""
+    search = explorer()
 
-    def record(_exploration, seconds):
-        records.append(seconds)
-        return {"n1": ledger("fsync log", *["rename db"] * (seconds > renames_after_s))}, 0.0
+    assert watched(search, leader=ledger("fsync log")) == ["sleep 2000"]
+    assert watched(search, leader=ledger("fsync log", "fsync log", *renames)) == ["sleep 30000"]
 
-    def crash_all(exploration, waiting, load_s):
-        faults.extend(exploration._with_crashes(waiting, load_s).faults)
-        return len(waiting)
+    assert [one.value["wait_ns"] / SECOND_NS for one in planned(search)] == waits_s
 
-    monkeypatch.setattr(_Exploration, "_record", record)
-    monkeypatch.setattr(_Exploration, "_crash", crash_all)
-    limits = {"crashes_max": None, "budget_s": 3600, "progress": lambda *_: None}
 
-    found = explore_cluster(
-        Scenario(workload="set"), None, "", restart=False, power=False, **limits
-    )
+@pytest.mark.parametrize(("struck", "valid"), [(0, "unknown"), (1, True)])
+def test_crashes_that_were_not_reached_again_are_no_pass_alone(struck, valid) -> None:
+    """Beside one that has struck they do no harm."""
+    runs = [RunRecord(0, True, "", {"disk_crashes": count}, 0.0) for count in (0, struck)]
 
-    at_renames = [one.value for one in faults if one.value["operation"] == "rename"]
-    assert records == recorded_s
-    assert [one["wait_ns"] / SECOND_NS for one in at_renames] == waits_s
-    assert found.no_rename_in_s == no_rename_in_s
+    assert judge(explorer().goals(runs), runs).valid == valid
 
 
 def crash(end_s: int, **value: Any) -> list[Operation]:
@@ -114,28 +123,6 @@ def crash(end_s: int, **value: Any) -> list[Operation]:
         Operation(**event, time_ns=(end_s - 1) * SECOND_NS),  # type: ignore[arg-type]
         Operation(**event, time_ns=end_s * SECOND_NS, value=done),  # type: ignore[arg-type]
     ]
-
-
-def test_the_first_crash_after_a_lost_element_is_suspected() -> None:
-    """An element that was added at 3.5 s was lost by the crash that ended at 4 s, or by a later
-    one.
-    """
-    added = Operation(f="add", value=7, time_ns=7 * SECOND_NS // 2)
-    history = [*crash(2), added, *crash(4), *crash(6), *crash(7, nodes=[])]
-
-    assert len(crashes_in(history)) == 3
-    assert suspect({"operations": [2, 5], "time_ns": 9 * SECOND_NS}, history) == 1
-    assert suspect({"time_ns": 2 * SECOND_NS}, history) == 0
-    assert suspect({"time_ns": 9 * SECOND_NS}, history) == 2
-
-
-def test_crashes_that_had_no_turn_do_not_make_a_run_unknown() -> None:
-    """Other reasons do: without acknowledged elements nothing was tested."""
-    late = {"exact-faults": {"valid": "unknown"}, "set": {"valid": True}}
-
-    assert verdict_of(late) is True
-    assert verdict_of({**late, "stimuli": {"valid": "unknown"}}) == "unknown"
-    assert verdict_of({**late, "rejoin": {"valid": False}}) is False
 
 
 def rejoined(*history: Operation, trace: Any = ()) -> list[str]:

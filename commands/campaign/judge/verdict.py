@@ -1,0 +1,260 @@
+"""The verdict on attempts.
+
+`judge` alone makes it. What is printed, what is stored, the exit code, and whether a night or a
+bisection believes in a fix all copy it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from math import ceil
+from typing import Any, Final
+
+import msgspec
+
+from cluster.worlds.time_spent import SPENT, long_wait_words
+from commands.campaign.judge.fact_sums import summed_facts
+from commands.campaign.judge.goals import Fix, Goals
+from commands.campaign.judge.run_record import (
+    CONTROL,
+    COUNTED,
+    CRASH_STATE,
+    OF_RECORDINGS,
+    RECORDING,
+    SEED,
+    Kind,
+    RunRecord,
+)
+from commands.campaign.run.cutting_off import budget_for_a_run
+from commands.campaign.run.outcome import fact_total
+from harness.checkers.checker import Valid
+from harness.checkers.run.accounts import SEARCH_LONGER, unanswered_kinds
+from harness.checkers.run.crash_facts import KINDS_OF_FAULT, kinds_without_effect, struck_kinds
+from harness.checkers.run.cut_off import STUCK_MIN_S
+from harness.checkers.run.logged_errors import LoggedErrors
+from harness.records.cluster_states import crash_of
+from harness.records.fix_evidence import MAY_BE_HIDDEN, UNPROVEN, Lack, missing_evidence
+from harness.run_result import RunResult
+from harness.scenario import CRASH_REPLAY
+
+UNKNOWN_SHARE_MAX: Final = 0.01
+"""Fraction of the seeds of a valid search that may prove nothing, and of its crash states."""
+SEEDS_FOR_ALL_KINDS: Final = 13
+"""A search of a system has had each kind of run and of episode after about so many seeds."""
+STATES_SHARE_MAX: Final = 1 / 2
+"""The part of a budget that recordings and crash states may take."""
+_FAR_LONGER: Final = 3
+_STARTS_UNTIL_MEASURED: Final = 10
+"""Until `_PASSES_MIN` attempts have shown the usual waits, one may last so many first starts."""
+_PASSES_MIN: Final = 3
+_ADVICE_MARGIN: Final = 1.25
+"""A longer search sees further places and kinds of crash, and its seeds grow."""
+
+
+class Judgement(msgspec.Struct, frozen=True):
+    """One that is not valid has a `first` attempt to blame, or `reasons`, or both.
+
+    A valid one is `thin` if more time would bring further goals, see `Summary.thin`.
+    """
+
+    valid: Valid
+    first: RunRecord | None = None
+    reasons: Sequence[str] = ()
+    thin: dict[str, Any] = {}
+    lack: Lack | None = UNPROVEN
+    """Why the attempts are no evidence of a fix; None if they are."""
+
+
+def judge(goals: Goals, attempts: Sequence[RunRecord], wall_s: float = 0.0) -> Judgement:
+    """Return the verdict on all attempts that were begun for `goals`, in `wall_s` seconds."""
+    if failure := next((one for one in attempts if one.is_failure), None):
+        return Judgement(False, failure)
+    if doubt := _first_doubt(attempts):
+        return Judgement("unknown", doubt, _reasons_for(doubt))
+    if lost := [one for one in attempts if one.outcome == "error"]:
+        return Judgement("unknown", reasons=[f"seed {lost[0].seed} could not be run"])
+    seeds = [one for one in attempts if one.state == COUNTED and not one.is_masked]
+    if not any(one.state in (COUNTED, CRASH_STATE) for one in attempts):
+        reason = f"no seed has ended; search longer (--budget {budget_for_a_run(wall_s)})"
+        return Judgement("unknown", reasons=_unmet(goals, attempts) or [reason])
+    # Enough for all kinds of fault at this pace, and at least twice as long.
+    budget_s = wall_s * max(2, SEEDS_FOR_ALL_KINDS / max(1, len(seeds)))
+    is_masked = any(one.state == COUNTED and one.is_masked for one in attempts)
+    lacks = _what_seeds_lack(goals, seeds, _minutes(budget_s), is_masked=is_masked)
+    if reasons := [*lacks, *_unmet(goals, attempts)]:
+        return Judgement("unknown", reasons=reasons)
+    evidence = [_lack_of_evidence(one, goals.fix) for one in seeds if one.outcome == "passed"]
+    lack: Lack | None = None if None in evidence else evidence[0] if evidence else UNPROVEN
+    return Judgement(True, thin=_thin(goals, attempts, budget_s, wall_s), lack=lack)
+
+
+def is_suspect(record: RunRecord, attempts: Sequence[RunRecord]) -> bool:
+    """Return whether an attempt that was cut off had waited far longer than passing ones do."""
+    if not record.waited_s:
+        return False
+    is_state = record.kind in OF_RECORDINGS
+    alike = [one for one in attempts if (one.kind in OF_RECORDINGS) == is_state]
+    usual_s = [one.waited_s for one in alike if one.outcome == "passed" and one.waited_s]
+    # One that was still in its first start is compared with the slowest start of the others.
+    start_s = record.first_start_s or max((one.first_start_s for one in attempts), default=0.0)
+    starts = _FAR_LONGER if len(usual_s) >= _PASSES_MIN else _STARTS_UNTIL_MEASURED
+    limit_s = max(STUCK_MIN_S, starts * start_s, _FAR_LONGER * max(usual_s, default=0.0))
+    return bool(start_s) and record.waited_s >= limit_s
+
+
+def _first_doubt(attempts: Sequence[RunRecord]) -> RunRecord | None:
+    """Return an attempt that keeps the others from a pass, although none has failed."""
+    for one in sorted(attempts, key=lambda one: not one.run):
+        is_lost_state = one.outcome == "error" and one.kind in OF_RECORDINGS
+        # A node that does not come back may lack what `setup` did. Wrong data has no such excuse.
+        is_wrong = one.kind == CONTROL and any(
+            sign.promise == "data" and not (sign.is_accepted or sign.follows) for sign in one.signs
+        )
+        # Not every suspect is marked: the first is recorded with no other to compare it with, and
+        # a night that an earlier release began marks none.
+        is_stuck = (one.state, one.outcome) == (COUNTED, "unknown") and is_suspect(one, attempts)
+        if one.blocks_pass or is_lost_state or is_wrong or is_stuck:
+            return one
+    for state in (COUNTED, CRASH_STATE):
+        ended = sorted((one for one in attempts if one.state == state), key=lambda one: not one.run)
+        unknown, masked, passed = (
+            [one for one in ended if one.outcome == outcome]
+            for outcome in ("unknown", "masked", "passed")
+        )
+        if len(unknown) > UNKNOWN_SHARE_MAX * len(ended):
+            return unknown[0]
+        if masked and not _makes_up_for(masked, passed):
+            return masked[0]
+    return None
+
+
+def _reasons_for(doubt: RunRecord) -> list[str]:
+    """The results of a seed say it all. Those of a crash state do not say what it is."""
+    if doubt.kind not in OF_RECORDINGS:
+        return []
+    whose = "the rebuilt state of a crash that the nodes have survived"
+    how = {"cut off": "was stuck", "error": "ended in an error", "failed": "fails"}
+    ended = how.get(doubt.outcome, "proved nothing")
+    return [f"{whose if doubt.kind == CONTROL else 'a crash state'} {ended}: {doubt.what}"]
+
+
+def _unmet(goals: Goals, attempts: Sequence[RunRecord]) -> list[str]:
+    """Return why needed goals keep the attempts from a pass. An accepted cause meets none."""
+    clean = [one for one in attempts if one.outcome == "passed" and not one.accepted_causes]
+    passed = {name for one in clean for name in one.covered}
+    missing = (goal.if_missing for goal in goals.wanted if not goal.is_in(passed))
+    return [*dict.fromkeys(filter(None, missing))]
+
+
+def _what_seeds_lack(
+    goals: Goals, seeds: Sequence[RunRecord], budget: str, *, is_masked: bool
+) -> list[str]:
+    facts = summed_facts(seeds)
+    has_no_fault = bool(_kinds_missing(goals, facts)) and not struck_kinds(facts)
+    in_vain = kinds_without_effect(facts)
+    reasons = []
+    if workloads := ", ".join(goals.untested_workloads):
+        how = " without being stopped by an accepted cause" if is_masked else ""
+        reasons.append(f"no seed of {workloads} has ended{how}; search longer (--budget {budget})")
+    elif has_no_fault and in_vain:
+        reasons.append(f"no fault had an effect ({', '.join(in_vain)}); choose another --nemesis")
+    elif has_no_fault and not _had_other_faults(facts):
+        reasons.append(f"no run with faults has ended; search longer (--budget {budget})")
+    reasons += [
+        f"too little happened for a pass: over all seeds ({len(seeds)}), {fact} must be at "
+        f"least {least}"
+        for fact, least in goals.facts.items()
+        if fact_total(facts.get(fact)) < least
+    ]
+    if gaps := [words for fact, words in goals.guarantees.items() if not facts.get(fact)]:
+        reasons.append(
+            f"not exercised by any seed: {', '.join(gaps)}; "
+            f"give the search more time (--budget {budget}), or the nemesis {CRASH_REPLAY}"
+        )
+    if goals.all_operations:
+        for one in unanswered_kinds([facts]):
+            how_long = f" (--budget {budget})" if one.reason.endswith(SEARCH_LONGER) else ""
+            reasons.append(f"{one.workload}: {one.reason}{how_long}")
+    return reasons
+
+
+def _kinds_missing(goals: Goals, facts: Mapping[str, Any]) -> list[str]:
+    struck = struck_kinds(facts)
+    return [one for one in KINDS_OF_FAULT if one in goals.kinds_of_fault and one not in struck]
+
+
+def _had_other_faults(facts: Mapping[str, Any]) -> bool:
+    """Return whether a fault has struck that is the kind of no nemesis."""
+    faults = facts.get("faults", {})
+    return any(
+        (facts.get("crash_points_hit"), faults.get("clean-stop"), faults.get("kill-process"))
+    )
+
+
+def _thin(
+    goals: Goals, attempts: Sequence[RunRecord], budget_s: float, wall_s: float
+) -> dict[str, Any]:
+    """Return `Summary.thin`. The missing kinds of fault alone would need `budget_s`."""
+    facts = summed_facts(one for one in attempts if one.state == COUNTED)
+    in_vain = kinds_without_effect(facts)  # more time is no remedy
+    missing = [one for one in _kinds_missing(goals, facts) if one not in in_vain]
+    covered = {name for one in attempts for name in one.covered}
+    left = [one for one in goals.wanted if not (one.is_in(covered) or one.name in goals.earlier)]
+    if not (missing or left):
+        return {}
+    if left:
+        budget_s = max(
+            _seconds_for_all(goals, covered, wall_s), budget_s if missing else wall_s + 1
+        )
+    thin = {
+        "crash_states": any(one.kind != SEED for one in left),
+        "untried": [one.name for one in left if one.kind == SEED],
+        "time": long_wait_words(facts.get(SPENT, {})),
+    }
+    return {"missing": missing, "budget": _minutes(budget_s)} | {
+        name: value for name, value in thin.items() if value
+    }
+
+
+def _seconds_for_all(goals: Goals, covered: Collection[str], wall_s: float) -> float:
+    """Return a budget for all goals, also those of earlier nights, at the pace of this search."""
+
+    def needed_s(kind: Kind, spent_s: float) -> float:
+        own = [goal for goal in goals.wanted if goal.kind == kind]
+        done_s = sum(goal.cost_s for goal in own if goal.is_in(covered))
+        return sum(goal.cost_s for goal in own) * (spent_s / done_s if done_s else 1)
+
+    lives_s, crashes_s = goals.spent_s.get(RECORDING, 0.0), goals.spent_s.get(CRASH_STATE, 0.0)
+    states_s = needed_s(RECORDING, lives_s) + needed_s(CRASH_STATE, crashes_s)
+    entries_s = needed_s(SEED, wall_s - lives_s - crashes_s)
+    return _ADVICE_MARGIN * max(states_s / STATES_SHARE_MAX, states_s + entries_s)
+
+
+def _minutes(seconds: float) -> str:
+    return f"{ceil(seconds / 60)}m"
+
+
+def _lack_of_evidence(passed: RunRecord, fix: Fix | None) -> Lack | None:
+    """Return why a seed that has passed says nothing about a fix; None if it does."""
+    if not passed.is_complete:
+        return UNPROVEN
+    if fix is None:
+        return None
+    # A line in a log hides nothing, and neither has a cause that the failure had too. An aimed run
+    # has judged that itself.
+    harmless = {one.signature for one in fix.failed.sightings}
+    hiding = {one for one in passed.accepted_causes if one.checker != LoggedErrors.name}
+    if not (hiding <= harmless or crash_of(fix.failed)):
+        return MAY_BE_HIDDEN
+    checkers = {name: {"valid": True} for name in passed.user_checkers}
+    results = RunResult.of({"facts": passed.facts, "checkers": checkers, "nodes": fix.failed.nodes})
+    return missing_evidence(fix.cause, fix.failed, results, has_exact_faults=fix.has_exact_faults)
+
+
+def _makes_up_for(masked: Sequence[RunRecord], valid: Sequence[RunRecord]) -> bool:
+    """Return whether a valid run has read its data back, after faults if the search had any."""
+
+    def had_faults(records: Sequence[RunRecord]) -> bool:
+        return any(struck_kinds(one.facts) for one in records)
+
+    return had_faults(valid) if had_faults(masked) else bool(valid)

@@ -1,0 +1,77 @@
+"""The result of an attempt, as it comes from a worker. Pure."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.old_fields import OldFields
+from commands.campaign.judge.run_record import (
+    CUT_CAUSE,
+    CUT_OFF,
+    TRIAL,
+    UNCHECKED,
+    RunRecord,
+    State,
+    record_of,
+)
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.joint_workloads import is_excused
+from commands.campaign.systems.lives.life import Life
+from harness.checkers.finding_order import summary
+from harness.records.coverage import Cell
+from harness.run_result import RunResult
+
+
+class AttemptResult(msgspec.Struct, metaclass=OldFields, frozen=True):
+    """The record of an attempt, with what the search needs only until it has planned the next."""
+
+    attempt: Attempt
+    record: RunRecord
+    cells: list[Cell]
+    plan: dict[str, list[int]]
+    checkers: dict[str, Any] = {}
+    took_s: float = 0.0
+    archive: bytes = b""
+    """The files of a run that is on its way from another machine."""
+    life: Life | None = None
+    brief = property(lambda self: self.record)  # its old name
+
+    def with_record(self, **changes: Any) -> AttemptResult:
+        """Return a copy whose record has these `changes`."""
+        return replace(self, record=replace(self.record, **changes))
+
+
+def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptResult:
+    """Return the result of a run that was judged; `run` is its folder if it is stored."""
+    record = record_of(results, run)
+    is_harmless = attempt.is_trial and (not record.is_finding or is_excused(results))
+    if is_harmless and record.state != CUT_OFF:
+        record = replace(record, state=TRIAL, what=_trial_words(results), blocks_pass=False)
+    return replace(result_with(attempt, record), checkers=results.checkers)
+
+
+def result_with(attempt: Attempt, record: RunRecord) -> AttemptResult:
+    """Return the result that has `record`, with what only its attempt knows."""
+    about = {"seed": attempt.scenario.seed, "how": attempt.how, "longer": attempt.is_second_try}
+    record = replace(record, kind=attempt.kind, goals=attempt.goals, **about)
+    return AttemptResult(attempt, record, [], {})
+
+
+def _trial_words(results: RunResult) -> str:
+    what = f"{results.workload} without faults"
+    if results.valid is True:
+        return what
+    what += "".join(f": {summary(one)}" for one in results.evidence[:1])
+    if is_excused(results):
+        what += ". These workloads share keys or a table: one has read what only another wrote"
+    return what
+
+
+def without_results(attempt: Attempt, state: State, what: str, run: str = "") -> AttemptResult:
+    """Return the result of a run that was never judged; the folder `run` has what it left."""
+    causes = (CUT_CAUSE,) if state == UNCHECKED else ()
+    record = RunRecord(0, "unknown", "", {}, 0.0, causes=causes, run=run, state=state, what=what)
+    return result_with(attempt, record)

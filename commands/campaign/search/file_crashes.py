@@ -1,0 +1,190 @@
+"""A search of only the list's crashes at files: ``explore --phase cluster`` and ``rejoin``.
+
+A run without crashes shows the places: those of the leader and of a follower under load, or those
+of a node that starts again. Each further run crashes one node at one of them. The others must serve
+while it is down, it must serve again, and no acknowledged element may be missing.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Mapping, Sequence
+from math import inf
+from pathlib import Path
+from typing import Any, Final, NamedTuple, cast
+
+from msgspec.structs import replace
+
+from cluster.worlds.world import DiskCrash, DiskOperation
+from commands.campaign.explore.operation_crashes import KINDS, CrashFinding, OperationCrashes
+from commands.campaign.judge.goals import Goal, Goals
+from commands.campaign.judge.run_record import RunRecord
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.attempt_result import AttemptResult
+from commands.campaign.search.many_seeds import Search
+from commands.campaign.search.planner import PLAIN, Planner
+from harness.checkers.run.episode_facts import ENTRY, PLACES
+from harness.checkers.run.rejoin import Rejoin
+from harness.errors import RunFailed
+from harness.generator import SECOND_NS
+from harness.list_entries import SERVING, STARTING, FilePlace, place_from
+from harness.records.coverage import Cell
+from harness.scenario import At, FaultEntry, Scenario
+from harness.store import open_run
+from nemesis.disk_crash import REJOIN, arguments_of
+from nemesis.episodes.steps import EPISODE
+
+RATE_HZ: Final = 50.0
+"""Of all clients together: at the end every element is read from every node."""
+WATCHED_S: Final = 2.0
+RARE_S, RARE_SHARE = 30.0, 0.1
+"""If so short a load has no rename, as a snapshot would: how long a second run waits for one, and
+its largest share of the budget.
+"""
+_AFTER_WARM_UP: Final = At(time_s=0.5)
+_ORDER: Final = ("rename", "write", "fsync")
+_STRUCK: Final = "disk_crashes"
+
+
+class _Entry(NamedTuple):
+    """A crash of the leader, a follower or the first node, at a place that came within `wait_s`."""
+
+    target: str
+    crash: DiskCrash
+    wait_s: float
+
+    @property
+    def kind(self) -> tuple[str, ...]:
+        return self.target, self.crash.operation, self.crash.path
+
+    @property
+    def name(self) -> str:
+        return f"{self.target}: {self.crash.operation} {self.crash.number} of {self.crash.path}"
+
+
+class FileCrashes(Planner):
+    """Plans these runs for `scenario`. With `restart` the places are those of a start."""
+
+    def __init__(
+        self, scenario: Scenario, budget_s: float, *, restart: bool, power: bool, most: int | None
+    ) -> None:
+        scenario = replace(scenario, rate=RATE_HZ, time_limit_s=1.0, must_strike=False)
+        super().__init__(scenario, None, PLAIN, ())
+        self._restart, self._power, self._most = restart, power, most
+        self._rare_s = 0.0 if restart else min(RARE_S, RARE_SHARE * budget_s)
+        self._watched_s = WATCHED_S
+        self._entries: dict[str, _Entry] = {}
+        self._faults = deque([self._watching()])
+
+    def next_attempt(self, left_s: float = inf) -> Attempt | None:
+        """See `Planner`."""
+        if not self._faults:
+            return None
+        fault, goals = self._faults.popleft()
+        scenario = replace(self.scenario, seed=self.scenario.seed + self._number, faults=[fault])
+        self._number += 1
+        return Attempt(self._number - 1, scenario, goals=goals)
+
+    def learn_from_seed(self, result: AttemptResult) -> tuple[Cell, ...]:
+        """Plan the crashes at the places that a run without any has seen."""
+        if result.record.goals or result.record.valid is not True:
+            return ()
+        for entry in self._entries_at(result.record.facts.get(PLACES, {})):
+            if self._watched_s == WATCHED_S or entry.crash.operation == "rename":
+                self._entries[entry.name] = entry
+        if self._watched_s < self._rare_s and not self._operations()["rename"]:
+            self._watched_s = self._rare_s
+            self._faults.append(self._watching())
+            return ()
+        counts = Counter(entry.kind for entry in self._entries.values())
+
+        def rank(entry: _Entry) -> tuple[int, ...]:
+            """So a limit leaves out what differs least from what was tried."""
+            return entry.crash.number, counts[entry.kind], _ORDER.index(entry.crash.operation)
+
+        ranked = sorted(self._entries.values(), key=rank)
+        self._faults.extend(map(self._crashing, ranked[: self._most]))
+        return ()
+
+    def goals(self, attempts: Sequence[RunRecord]) -> Goals:
+        """See `Planner`."""
+        return Goals(wanted=[*map(Goal, self._entries)], facts={_STRUCK: 1})
+
+    def result(self, found: Search) -> OperationCrashes:
+        """Return what the search has covered. Raises RunFailed if it failed without a crash."""
+        if found.first and not found.first.goals:
+            what = _first_findings(found.first)
+            raise RunFailed(f"the system fails without crashes: {what}; see {found.first.run}")
+        crashes, operations = [one for one in found.records if one.goals], self._operations()
+        doubts = [one for one in crashes if one.run and one.outcome == "unknown"]
+        errors = [one.what for one in found.others if one.outcome == "error"]
+        return OperationCrashes(
+            valid=found.valid,
+            operations={kind: operations[kind] for kind in KINDS},
+            crashes=len(crashes),
+            struck=sum(bool(one.facts.get(_STRUCK)) for one in crashes),
+            left_out=len(self._entries) - len(crashes),
+            start_s=found.records[0].first_start_s,
+            findings=[self._finding(one) for one in crashes if one.is_failure],
+            unknown=[*errors, *(f"{_first_findings(one)}; see {one.run}" for one in doubts)],
+            no_rename_in_s=0.0 if self._restart or operations["rename"] else round(self._watched_s),
+            zeros=self.scenario.zeros,
+        )
+
+    def _operations(self) -> Counter[str]:
+        return Counter(entry.crash.operation for entry in self._entries.values())
+
+    def _watching(self) -> tuple[FaultEntry, tuple[str, ...]]:
+        steps = [f"sleep {round(1000 * self._watched_s)}"]
+        if self._restart:
+            steps = ["kill follower", "await-calm"]
+        value = {ENTRY: "places", "steps": steps}
+        return FaultEntry(f=EPISODE, when=_AFTER_WARM_UP, value=value), ()
+
+    def _entries_at(self, seen: Mapping[str, Mapping[str, int]]) -> list[_Entry]:
+        entries = []
+        for target, places in seen.items():
+            role = target.partition(" ")[2]
+            # The counts are those of all nodes that have the role.
+            nodes = {"leader": 1, "follower": self.scenario.nodes - 1}.get(
+                role, self.scenario.nodes
+            )
+            for words, count in places.items():
+                place = place_from(words)
+                phase = STARTING if self._restart else SERVING
+                if (
+                    isinstance(place, FilePlace)
+                    and place.operation in KINDS
+                    and place.phase == phase
+                ):
+                    operation = cast("DiskOperation", place.operation)
+                    crash = DiskCrash(operation, place.files, power=self._power)
+                    entries += [
+                        _Entry(role or "n1", replace(crash, number=number), self._watched_s)
+                        for number in range(1, 1 + (count if self._restart else -(-count // nodes)))
+                    ]
+        return entries
+
+    def _crashing(self, entry: _Entry) -> tuple[FaultEntry, tuple[str, ...]]:
+        value: dict[str, Any] = {
+            **arguments_of(entry.crash),
+            REJOIN: True,
+            "restart": self._restart,
+        }
+        value["wait_ns"] = round(entry.wait_s * SECOND_NS)
+        fault = FaultEntry(f="disk-crash", targets=[entry.target], value=value, when=_AFTER_WARM_UP)
+        return fault, (entry.name,)
+
+    def _finding(self, failure: RunRecord) -> CrashFinding:
+        history = open_run(Path(failure.run)).read_history().operations
+        struck = [one.value.get("struck", {}) for one in history if one.f == "disk-crash"]
+        path = "".join(at.partition(" of ")[2] for nodes in struck for at in nodes.values())
+        crash = self._entries[failure.goals[0]].crash
+        return CrashFinding(crash, path, _first_findings(failure), failure.run)
+
+
+def _first_findings(record: RunRecord) -> str:
+    """A failed rejoin names its crash, so it comes before the finding that has caused it."""
+    evidence = open_run(Path(record.run)).read_results().evidence
+    rejoin = [one for one in evidence if one["checker"] == Rejoin.name]
+    return "; ".join(dict.fromkeys(one["what"] for one in [*rejoin[:1], *evidence[:1]]))

@@ -1,0 +1,149 @@
+"""Counts what the episodes of a run achieved, and which faults of the list took effect."""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
+from typing import Any, Literal, get_args
+
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.run import episode_facts as names
+from harness.checkers.run.episode_facts import COUNTS, ENTRY, INSTALLS, PLACES
+from harness.checkers.run.missed_faults import begun_faults
+from harness.checkers.run.struck_faults import struck_faults
+from harness.checkers.traits import Traits
+from harness.history.operation import NEMESIS
+from harness.list_entries import IDLE, ChildPlace, fault_and_place, is_in_install, target_and_fault
+
+Struck = Literal[
+    "kill",
+    "power",
+    "clean-stop",
+    "kill-process",
+    "pause",
+    "cut",
+    "degrade",
+    "clock-set",
+    "remove",
+    "disk-old",
+    "disk-full",
+    "disk-eio",
+]
+"""Names in the record of `harness.checkers.run.struck_faults`."""
+Sign = Callable[[Mapping[str, Any]], bool]
+"""Looks at the completion of an episode."""
+
+
+@dataclass(frozen=True)
+class Effect:
+    """This `fault` has struck during the episode, whose completion has the `sign`."""
+
+    fault: Struck | None = None
+    sign: Sign | None = None
+    may_find_nothing: bool = False
+    """Whether an episode without its sign had nothing to strike, so that another would not help."""
+
+    def __post_init__(self) -> None:
+        if self.fault not in get_args(Struck) and (self.fault or not self.sign):
+            raise ValueError(
+                f"an effect needs a sign, or one of {get_args(Struck)}: {self.fault!r}"
+            )
+
+
+def counted(name: str) -> Sign:
+    """Return the sign that an episode has counted this. Raises ValueError for an unknown count."""
+    if name not in COUNTS:
+        raise ValueError(f"episodes do not count {name!r}, only {COUNTS}")
+    return lambda done: name in done["counts"]
+
+
+def installed(least_bytes: int = 0) -> Sign:
+    """Return the sign that a node has installed a snapshot of this size."""
+    return lambda done: any(one["bytes"] >= least_bytes for one in done.get(INSTALLS, ()))
+
+
+def crashed_at_its_place(done: Mapping[str, Any]) -> bool:
+    """Other crashes of the episode only lead up to the one that was armed."""
+    return bool(done.get("struck"))
+
+
+def maintenance_worked(done: Mapping[str, Any]) -> bool:
+    """Each operation that has failed has also succeeded."""
+    failed = [name for name in done["counts"] if name.startswith("failed ")]
+    return all(done["counts"].get(name.removeprefix("failed ")) for name in failed)
+
+
+def ran_to_its_end(done: Mapping[str, Any]) -> bool:
+    """The sign of an episode that has only load."""
+    return not done.get("is_cut_short")
+
+
+class EpisodeFacts:
+    """Sums the ``counts`` in the completions of episodes. Always valid."""
+
+    name = "episodes"
+    traits = Traits(promise="none", judges_part=True)
+
+    def __init__(self, effect_of: Callable[[str], Effect | None]) -> None:
+        """`effect_of` gets the name of an entry."""
+        self._effect_of = effect_of
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; the fact ``episodes`` is a table of what happened how often. The other
+        facts are named in `harness.checkers.run.episode_facts`.
+        """
+        counts: Counter[str] = Counter()
+        began_ns = last_began_ns = 0
+        for operation in run.history:
+            if operation.process != NEMESIS:
+                continue
+            if "counts" in (operation.value or ()):
+                counts.update({"episodes": 1, **operation.value["counts"]})
+                last_began_ns = began_ns
+            began_ns = operation.time_ns
+        facts = {"episodes": dict(sorted(counts.items())), names.LAST_EPISODE: last_began_ns}
+        return Verdict(valid=True, facts=facts | _of_entries(run, self._effect_of))
+
+
+def _of_entries(run: Run, effect_of: Callable[[str], Effect | None]) -> dict[str, Any]:
+    facts: defaultdict[str, dict[str, Any]] = defaultdict(dict)
+    if not any(one.process == NEMESIS and ENTRY in (one.value or ()) for one in run.history):
+        return facts
+    for begun in begun_faults(run.history, struck_faults(run)):
+        value = (begun.completion and begun.completion.value) or {}
+        for target, places in value.get(PLACES, {}).items():
+            facts[PLACES].setdefault(target, Counter()).update(places)
+        if ENTRY not in value or "counts" not in value:
+            continue
+        if value.get("messages"):
+            tried = facts[names.MESSAGES_TRIED].setdefault(value[ENTRY], {})
+            tried.update(dict.fromkeys(value["messages"], 1))
+        struck = {one.fault for one in begun.struck}
+        for fact in _facts_of_entry(value, effect_of(value[ENTRY]), struck):
+            facts[fact][value[ENTRY]] = 1
+    for target, places in facts.get(PLACES, {}).items():
+        facts[PLACES][target] = dict(places)
+    return facts
+
+
+def _facts_of_entry(
+    done: Mapping[str, Any], effect: Effect | None, struck: Collection[str]
+) -> list[str]:
+    """Return the facts that count an entry, during which these kinds of fault have `struck`."""
+    if effect is None:  # no fault of the list has this name
+        return []
+    place = fault_and_place(target_and_fault(done[ENTRY])[1])[1]
+    has_sign = effect.sign is None or effect.sign(done)
+    is_at_place = not is_in_install(place) or installed()(done)
+    has_struck = has_sign and is_at_place and (effect.fault is None or effect.fault in struck)
+    facts = [names.ENTRIES_BEGUN, *[names.ENTRIES_STRUCK] * has_struck]
+    if done.get("is_cut_short") or done.get("messages_left"):
+        return facts
+    if has_struck:
+        return [*facts, names.ENTRIES_DONE]
+    void = [*facts, names.ENTRIES_DONE, names.ENTRIES_VOID]
+    if done.get("messages"):  # its last kinds did not recur, and no kind gets a second turn
+        return [*void, names.ENTRIES_MISSED]
+    # A place was seen, so it is there. Only a child may live for no longer than its job.
+    may_be_void = not place or (isinstance(place, ChildPlace) and place.moment == IDLE)
+    is_void = (effect.may_find_nothing and not has_sign) or not done["nodes"]
+    return void if may_be_void and is_void else [*facts, names.ENTRIES_MISSED]

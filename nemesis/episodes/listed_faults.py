@@ -1,0 +1,348 @@
+"""The faults of the list that a search works through. Pure.
+
+To add one, add a `Fault` to `FAULTS`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from harness.checkers.run.entry_effects import (
+    Effect,
+    counted,
+    crashed_at_its_place,
+    installed,
+    maintenance_worked,
+    ran_to_its_end,
+)
+from harness.checkers.run.episode_facts import FILES_AWAITED, FIRST_FILES_LOST
+from harness.list_entries import (
+    AFTER_FIRST_START,
+    RUNNING,
+    SERVING,
+    TRANSFER,
+    ChildPlace,
+    FilePlace,
+    fault_and_place,
+    is_in_install,
+    target_and_fault,
+)
+from nemesis.episodes.entry_steps import AT_MESSAGE, EntryAuthor, maintenance_steps
+from nemesis.episodes.everyday import TRANSFER_S, Fault, Target
+from nemesis.episodes.steps import FIRST_POWER
+
+OUTAGE_MIN_S: Final = 3.0
+"""A pause or a partition is at least longer than the usual timeout of clients."""
+LARGE_BYTES: Final = 1 << 20
+"""A state of this size is larger than the chunks of most libraries."""
+
+
+def _is_tested(target: Target) -> bool:
+    return not target.is_dependency
+
+
+def _is_tested_server(target: Target) -> bool:
+    return not (target.is_dependency or target.is_worker)
+
+
+def _has_peers(target: Target) -> bool:
+    return target.is_worker and len(target.scope.nodes) > 1
+
+
+def _created_in_install(places: Sequence[FilePlace]) -> list[FilePlace]:
+    """Nothing tells which of the files that a returning follower writes is the snapshot."""
+    return [one for one in places if is_in_install(one) and one.operation == "create"]
+
+
+def _one_for_each_file(places: Sequence[FilePlace], operation: str) -> list[FilePlace]:
+    """Return for each kind of file the place of `operation` that is the easiest to come to. The
+    busiest file comes first: its error strikes at once, and no random crash stands in for it.
+    """
+    found: dict[str, FilePlace] = {}
+    for place in reversed(places):
+        if place.operation == operation:
+            found[place.files] = min(found.get(place.files, place), place, key=_effort)
+    return sorted(found.values(), key=lambda place: place.phase != SERVING)
+
+
+def _effort(place: FilePlace) -> tuple[bool, bool]:
+    return place.phase != SERVING, not place.phase.startswith(RUNNING)
+
+
+CLEAN_STOP: Final = Fault(
+    name="clean stop",
+    applies=_is_tested,
+    needs=("stop",),
+    steps=lambda author: author.busy_and_idle("stop"),
+    effect=Effect("clean-stop"),
+    cost_s=3,
+    turns=2,
+)
+MESSAGE_CRASHES: Final = Fault(
+    name="crashes at messages",
+    applies=_is_tested,
+    needs=("kill", AT_MESSAGE),
+    steps=EntryAuthor.at_messages,
+    effect=Effect("kill"),
+    cost_s=4,
+    roles="none",
+)
+KILL: Final = Fault(
+    name="kill",
+    applies=_is_tested,
+    needs=("kill",),
+    steps=lambda author: author.busy_and_idle("kill"),
+    effect=Effect("kill"),
+    cost_s=6,
+)
+LONG_PAUSE: Final = Fault(
+    name="long pause",
+    applies=lambda target: _is_tested(target) and not _has_peers(target),
+    needs=("pause",),
+    steps=lambda author: author.busy_and_idle("pause"),
+    effect=Effect("pause"),
+    cost_s=0,
+    outage_s=OUTAGE_MIN_S,
+)
+PAUSE_AMONG_PEERS: Final = replace(LONG_PAUSE, applies=_has_peers, turns=2)
+"""One of several workers is paused twice, because another may hold the job at the first pause."""
+BURST: Final = Fault(
+    name="burst",
+    applies=lambda target: target.is_main,
+    needs=(),
+    steps=lambda author: [f"burst {2 * author.operations}"],
+    effect=Effect(sign=ran_to_its_end),
+    cost_s=1,
+    roles="none",
+)
+POWER_LOSS: Final = Fault(
+    name="power loss",
+    applies=lambda target: not target.is_worker,
+    needs=("power",),
+    steps=lambda author: author.busy_and_idle("power"),
+    effect=Effect("power"),
+    cost_s=5,
+)
+LOST_REPLIES: Final = replace(
+    MESSAGE_CRASHES, name="lost replies", applies=lambda target: target.is_dependency, cost_s=5
+)
+FIRST_POWER_LOSS: Final = Fault(
+    name=AFTER_FIRST_START,
+    applies=_is_tested_server,
+    needs=("power",),
+    steps=lambda _: [f"{FIRST_POWER} all"],
+    # Of a program that syncs all, this power loss takes no more than any other.
+    effect=Effect("power", counted(FIRST_FILES_LOST), may_find_nothing=True),
+    cost_s=2,
+    roles="none",
+)
+"""It comes before the other entries of its seed: soon Linux would have written the files back."""
+PARTITION: Final = Fault(
+    name="partition",
+    applies=lambda target: (
+        target.is_dependency or (not target.is_worker and (target.is_cluster or not target.is_main))
+    ),
+    needs=("cut",),
+    steps=lambda author: author.busy_and_idle("cut"),
+    effect=Effect("cut"),
+    cost_s=3,
+    outage_s=OUTAGE_MIN_S,
+)
+IDLE_RESTARTS: Final = Fault(
+    name="two idle restarts",
+    applies=_is_tested,
+    needs=("kill", "hold-writes"),
+    steps=EntryAuthor.idle_restarts,
+    effect=Effect("kill"),
+    cost_s=4,
+    roles="none",
+)
+WRONG_CLOCK: Final = Fault(
+    name="wrong clock",
+    applies=_is_tested,
+    needs=("jump-clock",),
+    steps=EntryAuthor.wrong_clocks,
+    effect=Effect("clock-set"),
+    cost_s=4,
+    roles="none",
+)
+MAINTENANCE: Final = Fault(
+    name="maintenance",
+    applies=lambda target: _is_tested(target) and target.scope.maintenance,
+    needs=(),
+    steps=lambda author: maintenance_steps("all", author.scope.maintenance),
+    effect=Effect(sign=maintenance_worked),
+    cost_s=1,
+    roles="none",
+)
+LONG_OUTAGE: Final = replace(
+    KILL,
+    name="long outage",
+    applies=lambda target: _is_tested(target) and target.is_in_application,
+    cost_s=3,
+    outage_s=10.0,
+    turns=2,
+)
+"""Work that a kill has left half done is taken up when others may have forgotten it."""
+MISSED_WRITES: Final = Fault(
+    name="missed writes",
+    applies=lambda target: target.is_cluster,
+    needs=("cut",),
+    steps=EntryAuthor.missed_writes,
+    effect=Effect("cut"),
+    cost_s=4,
+    roles="follower",
+)
+OLD_DISK: Final = Fault(
+    name="old disk",
+    applies=lambda target: _is_tested(target) and target.is_main,
+    needs=("roll-back",),
+    steps=lambda author: [f"roll-back {author.victim}"],
+    effect=Effect("disk-old"),
+    cost_s=4,
+    roles="follower",
+)
+REPLAY: Final = Fault(
+    name="replay",
+    applies=lambda target: target.is_cluster,
+    needs=("kill", "hold-writes"),
+    steps=EntryAuthor.replays,
+    effect=Effect("kill"),
+    cost_s=3,
+)
+CLOCK_WAS_AHEAD: Final = Fault(
+    name="restart after a clock was ahead",
+    applies=lambda target: target.is_cluster,
+    needs=("kill", "jump-clock"),
+    steps=EntryAuthor.clock_was_ahead,
+    effect=Effect("clock-set"),
+    cost_s=4,
+    roles="none",
+)
+SNAPSHOT_TRANSFER: Final = Fault(
+    name=TRANSFER,
+    applies=lambda target: target.is_cluster and target.scope.fails_over,
+    needs=("cut", "hold-writes"),
+    steps=EntryAuthor.transfer,
+    effect=Effect("cut", installed()),
+    cost_s=TRANSFER_S,
+    roles="follower",
+)
+MEMBER_IS_OUT: Final = Fault(
+    name="restart while a member is out",
+    applies=lambda target: target.is_cluster and target.scope.starts_in_parts,
+    needs=("remove",),
+    steps=EntryAuthor.members_out,
+    effect=Effect("remove"),
+    cost_s=10,
+    roles="none",
+)
+MINORITY_IS_DOWN: Final = Fault(
+    name="restart while a minority is down",
+    applies=lambda target: target.is_majority_promised and len(target.scope.nodes) > 2,
+    needs=("kill",),
+    steps=EntryAuthor.minority_down,
+    effect=Effect("kill"),
+    cost_s=5,
+    roles="none",
+)
+KILL_AT_FILES: Final = Fault(
+    name="kill",
+    applies=_is_tested,
+    needs=("kill", "arm"),
+    steps=lambda author: author.crash_at_place("kill"),
+    effect=Effect("kill", crashed_at_its_place),
+    cost_s=1.5,
+    at_files=lambda places: places,
+)
+POWER_LOSS_AT_FILES: Final = replace(
+    KILL_AT_FILES,
+    name="power loss",
+    needs=("power", "arm"),
+    steps=lambda author: author.crash_at_place("power"),
+    effect=Effect("power", crashed_at_its_place),
+)
+FULL_DISK: Final = Fault(
+    name="full disk",
+    applies=_is_tested,
+    needs=("arm-error", "kill"),
+    steps=lambda author: author.error_at_place(is_full=True),
+    effect=Effect("disk-full"),
+    cost_s=3,
+    at_files=lambda places: _one_for_each_file(places, "write"),
+)
+FAILING_DISK: Final = Fault(
+    name="failing disk",
+    applies=_is_tested,
+    needs=("arm-error", "power"),
+    steps=lambda author: author.error_at_place(is_full=False),
+    effect=Effect("disk-eio"),
+    cost_s=3,
+    at_files=lambda places: _one_for_each_file(places, "fsync"),
+)
+"""A failed sync ends with a reboot, so only systems that survive a power loss get one."""
+CUT_TRANSFER: Final = replace(
+    PARTITION,
+    applies=_is_tested,
+    steps=EntryAuthor.cut_transfer,
+    effect=Effect("cut", counted(FILES_AWAITED)),
+    at_files=_created_in_install,
+)
+LARGE_STATE: Final = replace(
+    SNAPSHOT_TRANSFER,
+    name="large state",
+    applies=_is_tested,
+    effect=Effect("cut", installed(LARGE_BYTES)),
+    roles="each",
+    at_files=lambda places: sorted(_created_in_install(places))[:1],
+)
+KILL_OF_CHILD: Final = Fault(
+    name="kill",
+    applies=_is_tested,
+    needs=("kill", "kill-process"),
+    steps=lambda author: author.busy_and_idle("kill-child"),
+    effect=Effect("kill-process"),
+    cost_s=2,
+    at_children=True,
+    turns=2,
+)
+KILL_OF_PROCESS: Final = replace(
+    KILL_OF_CHILD,
+    name="kill of one process",
+    steps=lambda author: author.busy_and_idle("kill-process"),
+    cost_s=3,
+    at_children=False,
+)
+RESTART: Final = replace(
+    CLEAN_STOP, name="restart", applies=lambda target: target.is_dependency, cost_s=4, turns=1
+)
+
+FAULTS: Final = (
+    *(CLEAN_STOP, MESSAGE_CRASHES, KILL_OF_PROCESS, KILL, LONG_PAUSE, PAUSE_AMONG_PEERS, RESTART),
+    *(BURST, POWER_LOSS, LOST_REPLIES, FIRST_POWER_LOSS, PARTITION, IDLE_RESTARTS, WRONG_CLOCK),
+    *(MAINTENANCE, LONG_OUTAGE, MISSED_WRITES, OLD_DISK, REPLAY, CLOCK_WAS_AHEAD),
+    *(SNAPSHOT_TRANSFER, MEMBER_IS_OUT, MINORITY_IS_DOWN),
+    *(KILL_AT_FILES, POWER_LOSS_AT_FILES, FULL_DISK, FAILING_DISK, CUT_TRANSFER, LARGE_STATE),
+    KILL_OF_CHILD,
+)
+
+
+def fault_of(entry: str) -> Fault | None:
+    """Return the fault of the entry with this name. A user's scenario may have any name."""
+    name, place = fault_and_place(target_and_fault(entry)[1])
+    wanted = (name, isinstance(place, FilePlace), isinstance(place, ChildPlace))
+    found = (one for one in FAULTS if (one.name, bool(one.at_files), one.at_children) == wanted)
+    return next(found, None)
+
+
+def effect_of(entry: str) -> Effect | None:
+    """Return how the effect of the entry with this name is seen."""
+    return fault.effect if (fault := fault_of(entry)) else None
+
+
+def needs_transfer(entry: str) -> bool:
+    """Return whether the entry with this name has no effect unless a snapshot is sent."""
+    place = fault_and_place(target_and_fault(entry)[1])[1]
+    return fault_of(entry) is SNAPSHOT_TRANSFER or is_in_install(place)
