@@ -58,6 +58,7 @@ PACKAGES: Final = {
     "cluster.worlds.ssh.agent_commands": "cluster.worlds.reference.ssh.agent_commands",
     "cluster.worlds.ssh.site": "cluster.worlds.reference.ssh.site",
     "cluster.worlds.ssh.world": "cluster.worlds.reference.ssh.world",
+    "commands.campaign.explore.cluster_crashes": "commands.campaign.explore.operation_crashes",
     "commands.campaign.explore.crash_pairs": "commands.campaign.reference.explore.crash_pairs",
     "commands.campaign.explore.disk_images": "commands.campaign.reference.explore.disk_images",
     "commands.campaign.explore.promises": "commands.campaign.reference.explore.acknowledgements",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
-from typing import Final
+from typing import Any, Final
 
 from harness.list_entries import (
     BUSY,
@@ -56,7 +56,7 @@ def entries_of(service: Target, settle_s: float, seen: Seen) -> Iterator[Entry]:
                     yield entry
 
 
-def _places_of(fault: Fault, target: Target, seen: Seen) -> Sequence[Place | None]:
+def _places_of(fault: Fault[Any], target: Target, seen: Seen) -> Sequence[Place | None]:
     if not (fault.at_files or fault.at_children):
         return [None]
     counts = {place_from(words): count for words, count in seen.get(target.name, {}).items()}
@@ -114,7 +114,7 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
     files still gets its other faults soon.
     """
     with_files = {one.target.name for one in entries if isinstance(one.place, FilePlace)}
-    turns: Counter[tuple[str, Fault, bool, bool]] = Counter()
+    turns: Counter[tuple[str, Fault[Any], bool, bool]] = Counter()
 
     def weight(entry: Entry) -> float:
         target, fault = entry.target, entry.fault

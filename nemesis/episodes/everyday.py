@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple
+from typing import Any, Final, Generic, Literal, NamedTuple, TypeVar
 
 from cluster.node_names import OWN, service_of
 from harness.checkers.run.entry_effects import Effect
@@ -25,9 +25,6 @@ from harness.list_entries import (
 from nemesis.episodes.schedule import Scope, Steps
 from nemesis.episodes.steps import VERBS
 
-if TYPE_CHECKING:
-    from nemesis.episodes.entry_steps import EntryAuthor
-
 EVERYDAY: Final = "everyday faults"
 """The kind of run whose episodes are entries."""
 
@@ -35,6 +32,9 @@ ABSENCE_S, FAILOVER_S = 1.5, 1.5
 """What a place costs more if its node must first be away, and if that is one of a cluster."""
 TRANSFER_S: Final = 7.0
 """What it costs to make a node need a snapshot."""
+
+Author = TypeVar("Author")
+"""What writes the steps of an entry: `nemesis.episodes.entry_steps.EntryAuthor`."""
 
 Seen = Mapping[str, Mapping[str, int]]
 """Target -> place -> how often it came there."""
@@ -69,14 +69,14 @@ class Target(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True, eq=False)
-class Fault:
+class Fault(Generic[Author]):
     """One fault of the list. Its `name` is stored in scenarios and results."""
 
     name: str
     applies: Callable[[Target], object]
     needs: tuple[str, ...]
     """The verbs that its target must allow as well."""
-    steps: Callable[[EntryAuthor], Steps]
+    steps: Callable[[Author], Steps]
     effect: Effect
     cost_s: float
     """About how long it takes, apart from its outages."""
@@ -99,7 +99,7 @@ class Entry(NamedTuple):
     """One `fault` at one target, in a system whose leases end within `settle_s`."""
 
     target: Target
-    fault: Fault
+    fault: Fault[Any]
     settle_s: float = 0.0
     place: Place | None = None
 

@@ -33,6 +33,8 @@ from nemesis.episodes.entry_steps import AT_MESSAGE, EntryAuthor, maintenance_st
 from nemesis.episodes.everyday import TRANSFER_S, Fault, Target
 from nemesis.episodes.steps import FIRST_POWER
 
+ListedFault = Fault[EntryAuthor]
+
 OUTAGE_MIN_S: Final = 3.0
 """A pause or a partition is at least longer than the usual timeout of clients."""
 LARGE_BYTES: Final = 1 << 20
@@ -71,7 +73,7 @@ def _effort(place: FilePlace) -> tuple[bool, bool]:
     return place.phase != SERVING, not place.phase.startswith(RUNNING)
 
 
-CLEAN_STOP: Final = Fault(
+CLEAN_STOP: Final[ListedFault] = Fault(
     name="clean stop",
     applies=_is_tested,
     needs=("stop",),
@@ -80,7 +82,7 @@ CLEAN_STOP: Final = Fault(
     cost_s=3,
     turns=2,
 )
-MESSAGE_CRASHES: Final = Fault(
+MESSAGE_CRASHES: Final[ListedFault] = Fault(
     name="crashes at messages",
     applies=_is_tested,
     needs=("kill", AT_MESSAGE),
@@ -89,7 +91,7 @@ MESSAGE_CRASHES: Final = Fault(
     cost_s=4,
     roles="none",
 )
-KILL: Final = Fault(
+KILL: Final[ListedFault] = Fault(
     name="kill",
     applies=_is_tested,
     needs=("kill",),
@@ -97,7 +99,7 @@ KILL: Final = Fault(
     effect=Effect("kill"),
     cost_s=6,
 )
-LONG_PAUSE: Final = Fault(
+LONG_PAUSE: Final[ListedFault] = Fault(
     name="long pause",
     applies=lambda target: _is_tested(target) and not _has_peers(target),
     needs=("pause",),
@@ -108,7 +110,7 @@ LONG_PAUSE: Final = Fault(
 )
 PAUSE_AMONG_PEERS: Final = replace(LONG_PAUSE, applies=_has_peers, turns=2)
 """One of several workers is paused twice, because another may hold the job at the first pause."""
-BURST: Final = Fault(
+BURST: Final[ListedFault] = Fault(
     name="burst",
     applies=lambda target: target.is_main,
     needs=(),
@@ -117,7 +119,7 @@ BURST: Final = Fault(
     cost_s=1,
     roles="none",
 )
-POWER_LOSS: Final = Fault(
+POWER_LOSS: Final[ListedFault] = Fault(
     name="power loss",
     applies=lambda target: not target.is_worker,
     needs=("power",),
@@ -128,7 +130,7 @@ POWER_LOSS: Final = Fault(
 LOST_REPLIES: Final = replace(
     MESSAGE_CRASHES, name="lost replies", applies=lambda target: target.is_dependency, cost_s=5
 )
-FIRST_POWER_LOSS: Final = Fault(
+FIRST_POWER_LOSS: Final[ListedFault] = Fault(
     name=AFTER_FIRST_START,
     applies=_is_tested_server,
     needs=("power",),
@@ -139,7 +141,7 @@ FIRST_POWER_LOSS: Final = Fault(
     roles="none",
 )
 """It comes before the other entries of its seed: soon Linux would have written the files back."""
-PARTITION: Final = Fault(
+PARTITION: Final[ListedFault] = Fault(
     name="partition",
     applies=lambda target: (
         target.is_dependency or (not target.is_worker and (target.is_cluster or not target.is_main))
@@ -150,7 +152,7 @@ PARTITION: Final = Fault(
     cost_s=3,
     outage_s=OUTAGE_MIN_S,
 )
-IDLE_RESTARTS: Final = Fault(
+IDLE_RESTARTS: Final[ListedFault] = Fault(
     name="two idle restarts",
     applies=_is_tested,
     needs=("kill", "hold-writes"),
@@ -159,7 +161,7 @@ IDLE_RESTARTS: Final = Fault(
     cost_s=4,
     roles="none",
 )
-WRONG_CLOCK: Final = Fault(
+WRONG_CLOCK: Final[ListedFault] = Fault(
     name="wrong clock",
     applies=_is_tested,
     needs=("jump-clock",),
@@ -168,7 +170,7 @@ WRONG_CLOCK: Final = Fault(
     cost_s=4,
     roles="none",
 )
-MAINTENANCE: Final = Fault(
+MAINTENANCE: Final[ListedFault] = Fault(
     name="maintenance",
     applies=lambda target: _is_tested(target) and target.scope.maintenance,
     needs=(),
@@ -186,7 +188,7 @@ LONG_OUTAGE: Final = replace(
     turns=2,
 )
 """Work that a kill has left half done is taken up when others may have forgotten it."""
-MISSED_WRITES: Final = Fault(
+MISSED_WRITES: Final[ListedFault] = Fault(
     name="missed writes",
     applies=lambda target: target.is_cluster,
     needs=("cut",),
@@ -195,7 +197,7 @@ MISSED_WRITES: Final = Fault(
     cost_s=4,
     roles="follower",
 )
-OLD_DISK: Final = Fault(
+OLD_DISK: Final[ListedFault] = Fault(
     name="old disk",
     applies=lambda target: _is_tested(target) and target.is_main,
     needs=("roll-back",),
@@ -204,7 +206,7 @@ OLD_DISK: Final = Fault(
     cost_s=4,
     roles="follower",
 )
-REPLAY: Final = Fault(
+REPLAY: Final[ListedFault] = Fault(
     name="replay",
     applies=lambda target: target.is_cluster,
     needs=("kill", "hold-writes"),
@@ -212,7 +214,7 @@ REPLAY: Final = Fault(
     effect=Effect("kill"),
     cost_s=3,
 )
-CLOCK_WAS_AHEAD: Final = Fault(
+CLOCK_WAS_AHEAD: Final[ListedFault] = Fault(
     name="restart after a clock was ahead",
     applies=lambda target: target.is_cluster,
     needs=("kill", "jump-clock"),
@@ -221,7 +223,7 @@ CLOCK_WAS_AHEAD: Final = Fault(
     cost_s=4,
     roles="none",
 )
-SNAPSHOT_TRANSFER: Final = Fault(
+SNAPSHOT_TRANSFER: Final[ListedFault] = Fault(
     name=TRANSFER,
     applies=lambda target: target.is_cluster and target.scope.fails_over,
     needs=("cut", "hold-writes"),
@@ -230,7 +232,7 @@ SNAPSHOT_TRANSFER: Final = Fault(
     cost_s=TRANSFER_S,
     roles="follower",
 )
-MEMBER_IS_OUT: Final = Fault(
+MEMBER_IS_OUT: Final[ListedFault] = Fault(
     name="restart while a member is out",
     applies=lambda target: target.is_cluster and target.scope.starts_in_parts,
     needs=("remove",),
@@ -239,7 +241,7 @@ MEMBER_IS_OUT: Final = Fault(
     cost_s=10,
     roles="none",
 )
-MINORITY_IS_DOWN: Final = Fault(
+MINORITY_IS_DOWN: Final[ListedFault] = Fault(
     name="restart while a minority is down",
     applies=lambda target: target.is_majority_promised and len(target.scope.nodes) > 2,
     needs=("kill",),
@@ -248,7 +250,7 @@ MINORITY_IS_DOWN: Final = Fault(
     cost_s=5,
     roles="none",
 )
-KILL_AT_FILES: Final = Fault(
+KILL_AT_FILES: Final[ListedFault] = Fault(
     name="kill",
     applies=_is_tested,
     needs=("kill", "arm"),
@@ -264,7 +266,7 @@ POWER_LOSS_AT_FILES: Final = replace(
     steps=lambda author: author.crash_at_place("power"),
     effect=Effect("power", crashed_at_its_place),
 )
-FULL_DISK: Final = Fault(
+FULL_DISK: Final[ListedFault] = Fault(
     name="full disk",
     applies=_is_tested,
     needs=("arm-error", "kill"),
@@ -273,7 +275,7 @@ FULL_DISK: Final = Fault(
     cost_s=3,
     at_files=lambda places: _one_for_each_file(places, "write"),
 )
-FAILING_DISK: Final = Fault(
+FAILING_DISK: Final[ListedFault] = Fault(
     name="failing disk",
     applies=_is_tested,
     needs=("arm-error", "power"),
@@ -298,7 +300,7 @@ LARGE_STATE: Final = replace(
     roles="each",
     at_files=lambda places: sorted(_created_in_install(places))[:1],
 )
-KILL_OF_CHILD: Final = Fault(
+KILL_OF_CHILD: Final[ListedFault] = Fault(
     name="kill",
     applies=_is_tested,
     needs=("kill", "kill-process"),
@@ -329,7 +331,7 @@ FAULTS: Final = (
 )
 
 
-def fault_of(entry: str) -> Fault | None:
+def fault_of(entry: str) -> ListedFault | None:
     """Return the fault of the entry with this name. A user's scenario may have any name."""
     name, place = fault_and_place(target_and_fault(entry)[1])
     wanted = (name, isinstance(place, FilePlace), isinstance(place, ChildPlace))

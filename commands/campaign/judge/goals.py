@@ -60,7 +60,7 @@ class Goals(msgspec.Struct, frozen=True, kw_only=True):
     """The smallest sum of each over all seeds."""
     guarantees: Mapping[str, str] = {}
     """Fact -> the guarantee that some seed must have exercised."""
-    all_operations: bool = False
+    all_operations: bool = True
     """Whether each kind of operation needs an answer. A listed load has only some kinds."""
 
 

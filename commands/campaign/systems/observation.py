@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -124,7 +125,7 @@ def observe(
             wait = _wait_of(world) if is_up else Wait("the first start", world.now_ns())
             await world.down()
 
-    with folder.open_history() as file, world_errors(f"{scenario.system} cannot run here: "):
+    with folder.open_history() as file, _refusals(scenario.system, folder):
         journal = Journal(file, time.monotonic_ns)
         try:
             world = make_world()
@@ -132,9 +133,6 @@ def observe(
             world.run(main())
         except OutOfTime:
             is_cut_off = True
-        except (SystemMistake, CommandRefused) as mistake:
-            folder.began = False  # a system that is refused has no run
-            raise SystemFailed(f"{scenario.system}: {mistake}") from None
     return Observed(
         methods=frozenset(methods),
         first_start_ns=world.first_start_ns if is_up else 0,
@@ -151,10 +149,22 @@ def observe(
         is_cut_off=is_cut_off,
         wait=wait if is_cut_off else max(waits, key=lambda one: one.duration_ns, default=None),
         overdue=_overdue_work(world) if is_cut_off else "",
-        spent_ms=world.signals.spent.totals_ms(world.first_start_ns)
-        if is_up and not scenario.simulated
-        else {},
+        spent_ms=_spent_ms(world) if is_up and not scenario.simulated else {},
     )
+
+
+@contextmanager
+def _refusals(system: str, folder: RunFolder) -> Iterator[None]:
+    with world_errors(f"{system} cannot run here: "):
+        try:
+            yield
+        except (SystemMistake, CommandRefused) as mistake:
+            folder.began = False  # a system that is refused has no run
+            raise SystemFailed(f"{system}: {mistake}") from None
+
+
+def _spent_ms(world: SystemWorld) -> dict[str, int]:
+    return world.signals.spent.totals_ms(world.first_start_ns)
 
 
 def _limits_of_faults(world: SystemWorld) -> list[str]:
