@@ -106,9 +106,10 @@ def lab(require: Callable[[str, str], str]) -> Iterator[NamespaceLab]:
         yield made
 
 
-def host_network(lab: NamespaceLab, folder: Path) -> HostNetwork:
+def host_network(lab: NamespaceLab, folder: Path, label: str = "shared") -> HostNetwork:
+    """Two networks that are open at once need two labels, which name their chains and queues."""
     changes = ChangeLog(folder, "run")
-    return HostNetwork(lab.places, label="other", namespace=lab.client, changes=changes, seed=1)
+    return HostNetwork(lab.places, label=label, namespace=lab.client, changes=changes, seed=1)
 
 
 @pytest.fixture(scope="module", params=[host_network, Hosts], ids=["here", "ssh"])
@@ -247,7 +248,7 @@ def test_no_duplicate_passes_a_cut(lab: NamespaceLab, network: HostNetwork) -> N
 
 def test_clients_are_cut_off_at_all_addresses(lab: NamespaceLab, tmp_path: Path) -> None:
     """A node that sends from an added address is not taken for a client."""
-    with closing(host_network(lab, tmp_path)) as network:
+    with closing(host_network(lab, tmp_path, "own")) as network:
         network.cut_clients(["n1"])
 
         copies_are(lab, {("n1", CLIENT): 0, (CLIENT, "n1"): 0})
@@ -271,7 +272,7 @@ def test_a_host_that_cannot_queue_packets_says_which_it_misses(
 
     monkeypatch.setattr(LocalRunner, "__call__", without_iptables)
     REPORTED_GAPS.clear()
-    with closing(host_network(lab, tmp_path)) as network:
+    with closing(host_network(lab, tmp_path, "own")) as network:
         network.degrade([("n1", "n2"), ("n2", "n1")], LinkFault(bandwidth_bps=5600))
         assert "htb" in LocalRunner(lab.places["n1"].namespace)(["tc", "qdisc", "show"])
 
