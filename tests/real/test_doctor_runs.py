@@ -32,6 +32,13 @@ import pathlib, sys
 from commands.campaign.doctor.parts import mounted_disks
 print(mounted_disks(pathlib.Path(sys.argv[1])))
 """
+BESIDE_AN_ENDING_THREAD = """
+import os, threading
+from cluster.worlds.linux.entering import stand_for
+threading.Timer(0.5, int).start()
+stand_for(0, 0)
+print(os.getuid())
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -109,3 +116,10 @@ def test_disks_work_where_only_a_user_namespace_may_mount_them(tmp_path: Path) -
     detail = subprocess.check_output(command, cwd=ROOT, text=True)
 
     assert detail.startswith("for your own programs and the main job, but not with")
+
+
+def test_a_user_namespace_is_entered_once_the_last_other_thread_has_ended() -> None:
+    """The timer of a named wait ends a moment after that wait."""
+    command = [*NO_ROOT, sys.executable, "-c", BESIDE_AN_ENDING_THREAD]
+
+    assert subprocess.check_output(command, cwd=ROOT, text=True) == "0\n"

@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
+import time
 
 TYPE_CHECKING = False
 """As in `typing`, whose import would slow down each start."""
@@ -38,6 +39,7 @@ _PIVOT_ROOT = {"x86_64": 155, "aarch64": 41}
 _CAPABILITIES = (0, 1, 3, 4, 5, 6, 7, 8, 10, 13, 18, 29, 31)
 """Those that Docker leaves to root, without CAP_MKNOD: no control group guards devices here."""
 _LINKS_MAX = 40
+_THREADS_END_S, _POLL_S = 5.0, 0.005
 DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
 """A read-only mount does not protect devices, so programs get no others."""
 LINKS_IN_DEV = {
@@ -186,10 +188,26 @@ def has_many_users() -> bool:
 def stand_for(user: int, group: int) -> None:
     """Enter a user namespace in which `user` and `group` stand for our own."""
     maps = {"uid_map": f"{user} {os.getuid()} 1", "gid_map": f"{group} {os.getgid()} 1"}
-    call("unshare", _NEW_USERS)
+    _enter_user_namespace()
     # Without root the kernel takes a map of groups only after `setgroups` is denied.
     for name, text in {"setgroups": "deny", **maps}.items():
         _write(f"/proc/self/{name}", text)
+
+
+def _enter_user_namespace() -> None:
+    """The kernel refuses this while there is a second thread, and one that was told to end may
+    still be there, even after it was joined.
+    """
+    end_s = time.monotonic() + _THREADS_END_S
+    while True:
+        try:
+            call("unshare", _NEW_USERS)
+        except OSError as error:
+            if error.errno != errno.EINVAL or time.monotonic() > end_s:
+                raise
+            time.sleep(_POLL_S)
+        else:
+            return
 
 
 def mount(source: str, target: str, kind: str = "", flags: int = 0, options: str = "") -> None:
