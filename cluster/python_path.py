@@ -24,6 +24,7 @@ def module_path() -> str:
     their names. Of the present one it has only the folders from which this process imports.
     """
     folders = filter(None, os.environ.get(_NAME, "").split(os.pathsep))
+    # Python makes these folders absolute without following links, as `Path.resolve` would.
     used = [folder for folder in folders if os.path.abspath(folder) in sys.path]  # noqa: PTH100
     return os.pathsep.join([str(Path(__file__).parent.parent), *used])
 

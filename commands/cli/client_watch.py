@@ -80,7 +80,8 @@ def _fork(system: str) -> str:
     if has_threads:  # they are gone, and whatever waits for one would hang
         again = [sys.executable, *sys.orig_argv[1:]]
         with hidden_python_path():
-            os.execve(sys.executable, again, {**os.environ, _VARIABLE: path})  # noqa: S606
+            environment = {**os.environ, _VARIABLE: path}
+            os.execve(sys.executable, again, environment)  # noqa: S606 - this command again
     return path
 
 

@@ -33,8 +33,13 @@ frequent one comes so many times as often.
 _CHANGES_FIRST: Final = ("rename", "truncate", "unlink", "link", "create", "write")
 """Of equally rare operations, those come first that replace or destroy something."""
 _FIRST: Final = (
-    *(listed.OLD_DISK, listed.SNAPSHOT_TRANSFER, listed.FIRST_POWER_LOSS, listed.CLOCK_WAS_AHEAD),
-    *(listed.REPLAY, listed.MINORITY_IS_DOWN, listed.MEMBER_IS_OUT),
+    listed.OLD_DISK,
+    listed.SNAPSHOT_TRANSFER,
+    listed.FIRST_POWER_LOSS,
+    listed.CLOCK_WAS_AHEAD,
+    listed.REPLAY,
+    listed.MINORITY_IS_DOWN,
+    listed.MEMBER_IS_OUT,
 )
 """What a replicated store must survive, and a random episode hardly ever brings about."""
 
@@ -137,12 +142,8 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
                 bool(target.role) and fault == listed.KILL_AT_FILES
             )
             return entry.cost_s * (2 * turn - 1) * (2 if is_twin else 1)
-        if fault in (
-            listed.BURST,
-            listed.MAINTENANCE,
-            listed.MISSED_WRITES,
-        ):  # they show the places
-            return 1
+        if fault in (listed.BURST, listed.MAINTENANCE, listed.MISSED_WRITES):
+            return 1  # they show the places
         if fault == listed.KILL and target.role == "follower":
             return 1
         if (

@@ -68,9 +68,8 @@ class LinkPlan(msgspec.Struct, frozen=True, kw_only=True):
         """Return the faults for the packet queue of `node`."""
         queued = {}
         for (sender, receiver), given in self.faults.items():
-            if (
-                receiver != node or (sender, receiver) in self.cut
-            ):  # a duplicate must not pass a cut
+            # A duplicate must not pass a cut.
+            if receiver != node or (sender, receiver) in self.cut:
                 continue
             fault, source = overtakable(given), self.addresses[sender]
             if is_held(fault):

@@ -44,6 +44,7 @@ SEEDS_FOR_ALL_KINDS: Final = 13
 STATES_SHARE_MAX: Final = 1 / 2
 """The part of a budget that recordings and crash states may take."""
 _FAR_LONGER: Final = 3
+"""An attempt is suspect if it has waited so many times as long as those that passed."""
 _STARTS_UNTIL_MEASURED: Final = 10
 """Until `_PASSES_MIN` attempts have shown the usual waits, one may last so many first starts."""
 _PASSES_MIN: Final = 3

@@ -170,8 +170,8 @@ class FileCrashes(Planner):
             **arguments_of(entry.crash),
             REJOIN: True,
             "restart": self._restart,
+            "wait_ns": round(entry.wait_s * SECOND_NS),
         }
-        value["wait_ns"] = round(entry.wait_s * SECOND_NS)
         fault = FaultEntry(f="disk-crash", targets=[entry.target], value=value, when=_AFTER_WARM_UP)
         return fault, (entry.name,)
 

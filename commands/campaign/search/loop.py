@@ -172,7 +172,8 @@ class SearchLoop:
     def _start_states(self) -> None:
         states, executor = self._planner.states, self._executor
         for pending in self._pending:
-            if pending.attempt.state and pending.started_s is None:  # its first try has made room
+            # A second try starts at once, on the worker that its first try has freed.
+            if pending.attempt.state and pending.started_s is None:
                 self._start(pending)
         while states.has_states and time.time() < self._budget.end_s:
             attempt = states.next_state() if executor.has_room_for_short_call() else None
@@ -310,7 +311,7 @@ class SearchLoop:
                 error = note.crash(scenario.system, error.exit_code)
             else:
                 error = WorkerDied(f"{error} while it ran seed {scenario.seed}")
-        if not attempt.state:  # that gets a second try, and then counts for the verdict
+        if not attempt.state:  # the error of a crash state is left to the judge
             self._note(error)
         return without_results(attempt, ERROR, str(error))
 

@@ -163,10 +163,8 @@ def search(
 
 def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: float) -> Search:
     seeds, attempts = recorder.seeds, recorder.attempts
-    states, verdict = (
-        planner.states.counts(attempts),
-        judge(planner.goals(attempts), attempts, wall_s),
-    )
+    states = planner.states.counts(attempts)
+    verdict = judge(planner.goals(attempts), attempts, wall_s)
     seeds_with: Counter[str] = Counter()
     for record in seeds:
         for name, value in record.facts.items():

@@ -36,6 +36,7 @@ _LIFE_S: Final = 20.0
 _CRASHES_OF_A_LIFE: Final = 150
 """So many goals are expected of a recording, until one was made."""
 _MOSTLY: Final = 2 / 3
+"""A recording is finished once earlier nights have tried this share of its goals."""
 
 
 class OnlyStates(msgspec.Struct, frozen=True, kw_only=True):

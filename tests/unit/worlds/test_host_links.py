@@ -121,7 +121,7 @@ def test_the_address_of_a_node_counts_before_its_mac_address() -> None:
 
 
 def test_a_wire_carries_one_packet_after_the_other() -> None:
-    """It drops what finds no room, and an idle one saves no time up."""
+    """It drops a packet if its queue is full, and is no faster after it was idle."""
     wire = Wire()
     ends = [wire.carry(1, 8000, 0) for _ in range(1001)]
 

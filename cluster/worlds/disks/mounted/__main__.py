@@ -40,6 +40,7 @@ def main() -> int:
         from cluster.worlds.disks.mounted.operations import serve  # noqa: PLC0415 - may be missing
     except (ImportError, OSError) as error:
         return _failed(str(error))
+    # These come after that check, since some of them import the same library.
     from cluster.worlds.disks.mounted.assertion_file import WithAssertionFile  # noqa: PLC0415
     from cluster.worlds.disks.mounted.backing import Backing  # noqa: PLC0415
     from cluster.worlds.disks.mounted.control import Control, end_with_harness  # noqa: PLC0415

@@ -70,6 +70,7 @@ def end_with_harness(mount: Path) -> None:
             unmount_at(mount)
         os._exit(1)
 
+    # A stopped daemon could not run that thread, so the end of the harness wakes it.
     entering.call("prctl", _SET_DEATH_SIGNAL, signal.SIGCONT, 0, 0, 0)
     threading.Thread(target=watch, daemon=True).start()
 

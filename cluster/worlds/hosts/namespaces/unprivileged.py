@@ -40,8 +40,9 @@ def enter_user_namespace(arguments: Sequence[str] = ()) -> None:
     sys.stdout.flush()
     sys.stderr.flush()
     command = [sys.executable, *(arguments or sys.orig_argv[1:])]
+    words = [*_ENTER, "--", *_WITH_LOOPBACK, *command]
     with hidden_python_path():
-        os.execvp(_ENTER[0], [*_ENTER, "--", *_WITH_LOOPBACK, *command])  # noqa: S606
+        os.execvp(words[0], words)  # noqa: S606 - this command again
 
 
 def require_isolation() -> None:

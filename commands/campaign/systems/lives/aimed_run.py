@@ -93,7 +93,7 @@ def _goals_of(aim: StateAim, survey: Survey, stages: Sequence[Stage]) -> Goals:
     aimed = goal_of(aim.kind, aim.loss)
     needed = [aimed] if aimed in survey.newest else survey.newest
     words = f"not each kind of crash in the stage {aim.stage!r} has passed"
-    wanted = [replace(one, if_missing=words * (one.name in needed)) for one in survey.goals]
+    wanted = [replace(one, if_missing=words) if one.name in needed else one for one in survey.goals]
     if effects is None:
         words = f"the stage {aim.stage!r} was not recorded to its end"
     elif missing := [one for one in aim.effects if one not in effects]:

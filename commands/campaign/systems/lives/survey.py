@@ -242,9 +242,8 @@ class Survey:
             self._orders.append(order)
 
     def _block(self, reason: str) -> None:
-        self._gaps[
-            f"no {'further ' if self._of_crashes(self.covered) else ''}crash states: {reason}"
-        ] = None
+        further = "further " if self._of_crashes(self.covered) else ""
+        self._gaps[f"no {further}crash states: {reason}"] = None
         self.is_blocked = True
         self._crashes.clear()
         self._orders.clear()
