@@ -6,7 +6,7 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.worlds.waits import GIT_S
+from commands.campaign.project.git import git_output
 from harness.manual import HOME, IN_CHECKOUT
 from harness.records.changes import ChangedFiles
 from harness.records.night_evidence import Commit
@@ -65,6 +65,4 @@ def past_of_file(folder: Path, file: str, commit: str) -> tuple[str, list[str]]:
 
 
 def _git(folder: Path, *arguments: str) -> str:
-    command = ["git", "--no-optional-locks", "-c", "core.quotePath=false", *arguments]
-    done = subprocess.run(command, cwd=folder, capture_output=True, check=True, timeout=GIT_S)
-    return done.stdout.decode(errors="replace").strip()
+    return git_output(folder, *arguments).decode(errors="replace").strip()

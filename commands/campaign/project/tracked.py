@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 from typing import Final
 
-from cluster.worlds.waits import GIT_S
+from commands.campaign.project.git import git_output
 from commands.campaign.project.references import script_of
 
 _DOCUMENT_ENDINGS: Final = (".md", ".markdown", ".rst", ".adoc", ".pdf")
@@ -49,7 +49,4 @@ def _is_plan(file: Path) -> bool:
 
 
 def _git(folder: Path, *arguments: str) -> str:
-    done = subprocess.run(
-        ["git", *arguments], cwd=folder, capture_output=True, check=True, timeout=GIT_S
-    )
-    return os.fsdecode(done.stdout)
+    return os.fsdecode(git_output(folder, *arguments))
