@@ -156,6 +156,7 @@ class StateAim(
     kind: str = ""
     """This kind comes first, at several moments."""
     loss: Literal["kill", "power loss", "partial loss"] = "kill"
+    second_life: bool = False
     causes: tuple[str, ...] = ()
     """The run ends at the first state that has one of these."""
     effects: tuple[str, ...] = ()

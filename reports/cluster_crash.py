@@ -7,7 +7,9 @@ from harness.run_result import RunResult
 def state_phrase(crash: ClusterCrash) -> str:
     """Return how and when all nodes were crashed."""
     how = "a kill" if crash.loss == "kill" else "a power loss"
-    return f"{how} of all nodes at {crash.at_ns / 1e9:.3f} s, in the stage “{crash.stage}”"
+    words = f"{how} of all nodes at {crash.at_ns / 1e9:.3f} s, in the stage “{crash.stage}”"
+    later = "; then a second life with restarts, writes and maintenance"
+    return words + later if crash.second_life else words
 
 
 def state_lines(results: RunResult) -> list[str]:

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from harness.checkers.run.crash_facts import in_vain
+from harness.checkers.run.waits_sat_out import WAITED_OUT
 from harness.list_entries import FilePlace, fault_and_place
 from harness.records.cluster_states import counts_of
 from harness.run_result import RunResult, Summary
@@ -55,7 +56,18 @@ def table_of(search: Summary, results: RunResult) -> Table:
     headings = [one for one in _HEADINGS.values() if any(one in row.faults for row in rows)]
     # Earlier releases did not tell the gaps from what the list shows; a single run has neither.
     gaps = search.gaps if "gaps" in search else search.never or in_vain(search.facts)
-    return Table(headings, rows, [*counts_of(search).gaps, *gaps])
+    return Table(headings, rows, [*_first_gaps(search), *gaps])
+
+
+def _first_gaps(search: Summary) -> list[str]:
+    """Return the goals that it cannot have, and the waits that have cost it others."""
+    counts = counts_of(search)
+    waits = {"run": search.facts.get(WAITED_OUT, {}), "crash state": counts.waited_out}
+    return counts.gaps + [
+        f"{counted(times, f'passing {attempt}')} waited out {words}"
+        for attempt, own in waits.items()
+        for words, times in own.items()
+    ]
 
 
 def _by_place(words: str) -> list[str]:
@@ -90,6 +102,12 @@ def states_phrase(search: Summary) -> str:
         f"{counts.kinds_tried:,} of {counted(counts.kinds, 'kind')} of crash, "
         f"in {counted(counts.states, 'state')} of {counted(counts.recordings, 'recording')}"
     )
+    further = {
+        "partial losses": counts.kinds_with_partial_loss,
+        "a second life": counts.kinds_with_second_life,
+    }
+    had = [f"{what} at {kinds:,}" for what, kinds in further.items() if kinds is not None]
+    words += f"; {' and '.join(had)} of the kinds" if had else ""
     others = {
         "kinds on earlier nights": counts.kinds_tried_earlier,
         "failed": counts.failed,
@@ -109,7 +127,7 @@ def gap_phrases(search: Summary) -> list[str]:
     table = table_of(search, search)
     states = (["never completed"], ["no effect"], ["not yet", "in part"])
     of_list = [_phrase_of(table, *headings) for headings in states]
-    return [*dict.fromkeys(filter(None, [*counts_of(search).gaps, *of_list, *table.gaps]))]
+    return [*dict.fromkeys(filter(None, [*_first_gaps(search), *of_list, *table.gaps]))]
 
 
 def _phrase_of(table: Table, *headings: str) -> str:

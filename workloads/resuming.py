@@ -5,12 +5,13 @@ from __future__ import annotations
 import types
 from bisect import bisect_right
 from collections.abc import Callable, Coroutine, Sequence
+from itertools import count
 from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
 from cluster.requests import Reply, ok, refused, unknown
-from cluster.trace import Event, Fault
+from cluster.trace import Event, Fault, Stopped
 from cluster.worlds.world import World
 from harness.checkers.run.cut_off import pending_operations
 from harness.generator import (
@@ -18,30 +19,42 @@ from harness.generator import (
     Generator,
     Generatorish,
     delay,
+    limit,
     numbered,
+    phases,
     time_limit,
     until_ok,
 )
 from harness.history.operation import NEMESIS, SPARE_DELETE, SPARE_WRITE, Operation
-from harness.runner.client import Client
 from harness.runner.test import Test
 from harness.runner.timeouts import ClientTimeouts
+from workloads.system_client import SystemClient
 
 _UNUSED: Final = 900_000_000
 """Above the keys and values of any load, and below those of `workloads.stuck_keys`."""
+_KEYS: Final = 8
+"""New writes take turns at so many keys, or those of different clients would conflict."""
 _NEW_WRITES: Final[dict[str, Callable[[int], Generatorish]]] = {
-    "append": lambda number: {"f": "txn", "value": [["append", 99_999, _UNUSED + number]]},
+    "append": lambda number: {
+        "f": "txn",
+        "value": [["append", 99_999 - number % _KEYS, _UNUSED + number]],
+    },
     "counter": lambda _: {"f": "add", "value": 1},
     "set": lambda number: {"f": "add", "value": _UNUSED + number},
     "queue": lambda number: {"f": "enqueue", "value": _UNUSED + number},
-    "register": lambda number: {"f": "write", "value": ["r99999", _UNUSED + number]},
+    "register": lambda number: {
+        "f": "write",
+        "value": [f"r{99_999 - number % _KEYS}", _UNUSED + number],
+    },
 }
-"""For each workload, a write that overwrites nothing."""
+"""For each workload, a write that overwrites nothing of the recorded history."""
 RESUMABLE: Final = tuple(_NEW_WRITES)
 """The best first: lists and counters show both a lost write and one that is applied twice."""
 _SPARES, _SPARES_READ = (SPARE_WRITE, SPARE_DELETE), 5
 """Only the newest spare keys are read back. The older ones are for the comparison of replicas."""
 _AGAIN_NS: Final = SECOND_NS // 10
+_FURTHER_WRITES, _FURTHER_NS = 110, 3 * SECOND_NS
+"""A few more than the threshold for snapshots that the manual advises."""
 _CRASHED: Final = "crash: all nodes crashed before the answer"
 
 
@@ -55,35 +68,55 @@ def cut_history(history: Sequence[Operation], at_ns: int) -> list[Operation]:
     return [*kept, *unanswered]
 
 
-def first_write(workload: str, limit_ns: int, timeouts: ClientTimeouts) -> Generator:
-    """Return new writes until one succeeds. Before that, nodes may not have replayed their logs."""
-    writes = numbered(
-        lambda number: None if timeouts.is_hopeless else _NEW_WRITES[workload](number)
-    )
-    return time_limit(limit_ns, until_ok(delay(_AGAIN_NS, writes)))
+class NewWrites:
+    """The writes of `workload` after a crash. No two have the same value."""
+
+    def __init__(self, workload: str, timeouts: ClientTimeouts) -> None:
+        self._write, self._timeouts = _NEW_WRITES[workload], timeouts
+        self._firsts = count(0, 100_000)
+
+    def until_one_succeeds(self, limit_ns: int) -> Generator:
+        """Before that, nodes may not have replayed their logs."""
+        return time_limit(limit_ns, until_ok(delay(_AGAIN_NS, self._writes())))
+
+    def further_load(self, history: Sequence[Operation]) -> Generator:
+        """Write until a snapshot is due, and delete the spare keys that `history` has left."""
+        last = {one.value[0]: (one.f, one.type) for one in history if one.f in _SPARES}
+        left = [key for key in last if last[key] != (SPARE_DELETE, "ok")]
+        deletes = [{"f": SPARE_DELETE, "value": [key]} for key in left]
+        return phases(time_limit(_FURTHER_NS, limit(_FURTHER_WRITES, self._writes())), deletes)
+
+    def _writes(self) -> Generator:
+        return numbered(
+            lambda number: None if self._timeouts.is_hopeless else self._write(number),
+            next(self._firsts),
+        )
 
 
-def recall(test: Test, history: Sequence[Operation]) -> None:
+def recall(test: Test, history: Sequence[Operation], trace: Sequence[Event]) -> None:
     """Let the client of `test` carry out `history` again, and give it the recorded answers.
 
-    It then knows what it has to read back, just as if it had made that history itself.
+    It then knows what it has to read back, and which nodes serve, just as if it had made that
+    history itself.
     """
-    world, nodes = cast("World", _Past(test.nodes)), test.client_nodes or test.nodes
+    past, faults = _Past(test.nodes), [one for one in trace if isinstance(one, Fault | Stopped)]
     spares = dict.fromkeys(event.value[0] for event in history if event.f in _SPARES)
     newest_spares = [*spares][-_SPARES_READ:]
-    clients: dict[int, Client] = {}
+    clients: dict[int, SystemClient] = {}
     pending: dict[int, Coroutine[Any, Any, Operation]] = {}
     for event in history:
         process = event.process
         if process == NEMESIS or (event.f in _SPARES and event.value[0] not in newest_spares):
             continue
+        past.faults = [one for one in faults[:1] if one.at_ns <= event.time_ns]
         if process not in clients:
-            node = nodes[process % test.concurrency % len(nodes)]
-            clients[process] = _finish(test.client.open(world, node, process), None)
+            opened = test.client.open(cast("World", past), test.nodes[0], process)
+            clients[process] = _finish(opened, None)
         if event.type == "invoke":
             pending[process] = clients[process].invoke(event)
             pending[process].send(None)
         else:
+            clients[process].go_to(event.node or test.nodes[0])
             _finish(pending.pop(process), _reply_of(event))
 
 
@@ -108,6 +141,7 @@ class _Past:
 
     def __init__(self, nodes: Sequence[str]) -> None:
         self.nodes = nodes
+        self.faults: Sequence[Event] = ()
 
     def connect(self, _node: str) -> _Past:
         return self
@@ -121,8 +155,7 @@ class _Past:
         return 0
 
     def trace(self) -> Sequence[Event]:
-        # After a fault, a node that answers a read may merely have become the leader.
-        return [Fault(node="", incarnation=0, action="kill", target="")]
+        return self.faults
 
     async def sleep(self, _duration_ns: int) -> None:
         """Take no time."""

@@ -120,6 +120,8 @@ class _Tried:
         self.sampled: dict[str, bool] = {}
         """Node -> whether a read under load has found such an element."""
         self.final_calls = self.final_answers = 0
+        self.last_reader = ""
+        """The node that has last answered a final read."""
         self.servers, self.read_servers = _Servers(), _Servers()
         """Followers may pass writes on, and yet refuse reads."""
 
@@ -159,6 +161,8 @@ class NodeCaller:
         self._thread = process % (clients.period or clients.threads + clients.readers)
         self._is_reader = self._thread >= clients.threads
         self._was_refused = self._was_read = False
+        self._failures = 0
+        """How many of its final calls in a row have failed."""
         self.tried = tried
         self.world = world
         self._connection = self._connect()
@@ -197,8 +201,7 @@ class NodeCaller:
         differing = signals_of(self.world).differing_replicas
         if differing.intersection(client_nodes(self.world)):
             return await compare_once(self.world)
-        writes = "write" in self._clients.methods
-        found = await compare_nodes(self.world, self._clients.agree_ns, writes=writes)
+        found = await compare_nodes(self.world, self._clients.agree_ns, self._clients.methods)
         if differ_at_rest(found):
             differing.update(found["held"])
         return found
@@ -213,7 +216,7 @@ class NodeCaller:
 
         Where only one node serves, a refused client tries that one and its own in turn; but under
         load a writer and a reader stay at each node. After the load all leave nodes that are
-        damaged or given up.
+        damaged or given up, and those that keep failing unless all have served before.
         """
         node, is_final = self.node, self._timeouts.is_final
         server = self.tried.servers.only_one()
@@ -221,12 +224,18 @@ class NodeCaller:
             server = server or self.tried.read_servers.only_one()
         if is_final and self.all_nodes_read:
             server = ""  # all nodes serve reads, so each must answer for itself
+        elif is_final and not server and self._failures > FAILURES_AT_ONCE:
+            server = self.tried.last_reader  # a short history cannot tell that only one serves
         if server and (is_final or (self._was_refused and not self._stays())):
             node = self._home if node == server else server
         lost = [*damaged_nodes(self.world.trace()), *given_up(self.world)] if is_final else []
         if node in lost:
             others = [one for one in client_nodes(self.world) if one not in lost] or [node]
             node = others[self.tried.failures.total() % len(others)]
+        self.go_to(node)
+
+    def go_to(self, node: str) -> None:
+        """Send the next calls to `node`."""
         if node != self.node:
             self.close()
             self.node = node
@@ -304,6 +313,8 @@ class NodeCaller:
         if self.is_final:
             tried.final_calls += 1
             tried.final_answers += succeeded
+            tried.last_reader = self.node if reads and succeeded else tried.last_reader
+            self._failures = 0 if succeeded else self._failures + 1
         elif reads and succeeded and self.node not in tried.read_at_first:
             had_fault = any(isinstance(one, Fault | Stopped) for one in self.world.trace())
             tried.read_at_first[self.node] = not had_fault
@@ -364,6 +375,11 @@ class SystemClient:
             return operation.completed("info", error=f"{WRONG_ANSWER}{answer}", node=node)
         completed = operation.completed("ok", node=node)
         return msgspec.structs.replace(completed, value=value, revision=caller.revision)
+
+    def go_to(self, node: str) -> None:
+        """See `NodeCaller`."""
+        assert self._caller is not None, "open it first"
+        self._caller.go_to(node)
 
     def close(self) -> None:
         """See `Client`."""

@@ -87,7 +87,7 @@ _ATTRIBUTES: Mapping[str, Rule] = {
     "faults": (is_command, "a list of names"),
     "settle_s": (_is_seconds, "a number of seconds from 0"),
     **dict.fromkeys(
-        ("may_exit", "in_order", "assertions", "majority_serves"),
+        ("may_exit", "in_order", "assertions", "majority_serves", "one_log"),
         (lambda value: isinstance(value, bool), "true or false"),
     ),
     **dict.fromkeys(

@@ -55,6 +55,7 @@ class Etcd(Shipped):
 
     nodes = 3
     majority_serves = True
+    one_log = True
     port = 2379
     sizes = (1, 3, 5)
     options = {

@@ -25,6 +25,7 @@ class PySyncObj(Shipped):
 
     nodes = 3
     majority_serves = True
+    one_log = True
     port = 4322
     options = {"reads": ("log", "local"), "snapshot_entries": 5000}
     sizes = (1, 3, 5)

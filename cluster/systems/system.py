@@ -249,6 +249,10 @@ class System(Service):
     """
     majority_serves: bool = False
     """Whether the cluster must take writes while a minority of its nodes is down or cut off."""
+    one_log: bool = False
+    """Whether all nodes apply all writes in the order of one log, as in a single Raft group. A node
+    that has applied a new write and still has other data is then wrong at once.
+    """
     on_old_disk: str = ""
     """What a node must do when it starts on an older copy of its disk: ``"refuse"``, by an exit, or
     ``"catch up"``; ``""``: no search tries that.

@@ -37,6 +37,7 @@ class ZooKeeper(Shipped):
 
     nodes = 3
     majority_serves = True
+    one_log = True
     port = 2181
     sizes = (3, 5)
     options = {

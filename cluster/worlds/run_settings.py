@@ -23,6 +23,8 @@ class RunSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The nodes of each store whose client has `local_state`."""
     agree_ns: int = 0
     """How long they may take to agree while writes are held."""
+    with_one_log: frozenset[str] = frozenset()
+    """The nodes of which the system promises that they apply all writes in one order."""
     compares_at_calm: bool = False
     """Whether each calm compares them: no other faults than episodes may be in force."""
     may_write_keys: bool = False

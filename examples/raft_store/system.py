@@ -27,6 +27,7 @@ class RaftStore(System):
     maintenance = ("snapshot",)
     snapshot_received = "installing a snapshot"
     majority_serves = True
+    one_log = True
     on_old_disk = "refuse"
     old_disk_message = "was used before"
     server = Path(__file__).with_name("server.py")

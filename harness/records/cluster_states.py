@@ -11,6 +11,7 @@ from harness.run_result import RunResult, Summary
 
 Loss = Literal["kill", "power loss", "partial loss"]
 """What a crash takes of all that was not synced: nothing, everything, or a part at one node."""
+SECOND_LIFE: Final = "second life"
 STAGES_PASSED: Final = "stages_whose_crash_states_passed"
 """The fact of a run that has tried each kind of moment in a stage which took effect."""
 
@@ -33,6 +34,8 @@ class ClusterCrash(msgspec.Struct, frozen=True, kw_only=True):
     kind: str
     loss: Loss
     operations: dict[str, AroundCrash]
+    second_life: bool = False
+    """Whether further work and restarts have followed the recovery."""
 
     @property
     def place(self) -> str:
@@ -50,10 +53,16 @@ class StateCounts(msgspec.Struct, kw_only=True):
     """So many more are needed for each value of the system's draws."""
     kinds: int = 0
     kinds_tried: int = 0
+    """Those that have had a kill and a loss of all that is unsynced, if the system gets these."""
     kinds_tried_earlier: int = 0
     """Those among them that have had a loss only on an earlier night."""
     states: int = 0
     power_losses: int = 0
+    losses: dict[str, int] = {}
+    """How many of the states have had each kind of loss, or a second life."""
+    kinds_with_partial_loss: int | None = None
+    kinds_with_second_life: int | None = None
+    """None if the system gets none."""
     failed: int = 0
     accepted: int = 0
     inherited: int = 0
@@ -64,6 +73,8 @@ class StateCounts(msgspec.Struct, kw_only=True):
     seconds: float = 0.0
     """Their share of the search's time."""
     gaps: list[str] = []
+    waited_out: dict[str, int] = {}
+    """See `harness.checkers.run.waits_sat_out`."""
 
 
 def crash_of(results: RunResult) -> ClusterCrash | None:

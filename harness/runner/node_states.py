@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
+from itertools import count
 from typing import TYPE_CHECKING, Any, Final, Protocol, cast, runtime_checkable
 
 from cluster.requests import BAD_REPLY, Reply
+from cluster.worlds.run_settings import settings_of
 from cluster.worlds.run_signals import signals_of
 from cluster.worlds.world import World
 from harness.checkers.run.node_agreement import (
@@ -21,6 +24,7 @@ from harness.checkers.run.rejoin import broken_at
 from harness.checkers.run.replica_outlook import AFTERWARDS, complaints
 from harness.generator import SECOND_NS
 from harness.runner.client import WrongAnswer
+from harness.runner.in_step import InStep
 
 if TYPE_CHECKING:
     from cluster.worlds.system.connection import SystemConnection
@@ -29,6 +33,8 @@ AGAIN_NS: Final = SECOND_NS // 5
 
 AFTERWARDS_NS: Final = 3 * SECOND_NS // 2
 """How long nodes that differ for good are watched, before and again after a further write."""
+
+_UNUSED_LIST: Final = 99_900
 
 Connections = Mapping[str, "SystemConnection"]
 
@@ -70,15 +76,46 @@ def connected(world: World, nodes: Sequence[str]) -> Iterator[Connections]:
 
 
 async def write_last(
-    connections: Iterable[SystemConnection], limit_ns: int, value: int = 1
+    connections: Iterable[SystemConnection], limit_ns: int, value: int = 1, method: str = "write"
 ) -> bool:
     """Write a key of no workload at the first node that takes it: some nodes learn only from the
     next write what is committed.
     """
+    arguments = ("last", value) if method == "write" else ([["append", _UNUSED_LIST, value]],)
     for connection in connections:
-        if (await connection.invoke("write", ("last", value), limit_ns)).status == "ok":
+        if (await connection.invoke(method, arguments, limit_ns)).status == "ok":
             return True
     return False
+
+
+def new_writes(connections: Connections, method: str = "write") -> Callable[[], Awaitable[bool]]:
+    """Return a function that calls `write_last`, each time with a value that no other call has."""
+    values = count(3)
+    return lambda: write_last(connections.values(), AFTERWARDS_NS, next(values), method)
+
+
+def in_step(
+    world: World, connections: Connections, write: Callable[[], Awaitable[bool]]
+) -> InStep | None:
+    """Return the test for wrong data, if these nodes have one log. Those of other stores may catch
+    up slowly and in any order, so only the end of the wait can tell.
+    """
+    if not settings_of(world).with_one_log >= connections.keys():
+        return None
+    return InStep(world, partial(_states, connections, AFTERWARDS_NS), write)
+
+
+async def with_wrong_data(
+    world: World, connections: Connections, test: InStep | None
+) -> dict[str, Any] | None:
+    """Return the last `comparison` of a wait that `test` ends early; None while it must go on."""
+    if test is None or not await test.differ_for_good():
+        return None
+    found = comparison(await _states(connections, AFTERWARDS_NS))
+    if found["silent"] or not found["differing"]:
+        return None
+    afterwards = {"moving": [], "following": [*found["held"]], "silent": []}
+    return found | _with_complaints(world, connections, afterwards)
 
 
 def comparison(replies: Mapping[str, Reply]) -> dict[str, Any]:
@@ -126,7 +163,13 @@ async def observations(
         nodes = world.restarted_without_install([*connections])
         return unchanged if nodes is None else {**unchanged, WITHOUT_INSTALL: nodes}
     afterwards = await _afterwards(world, connections, may_write=may_write)
-    logs = {node: world.newest_log(node) for node in connections}
+    return _with_complaints(world, connections, afterwards)
+
+
+def _with_complaints(
+    world: World, nodes: Iterable[str], afterwards: Mapping[str, Any]
+) -> dict[str, Any]:
+    logs = {node: world.newest_log(node) for node in nodes} if isinstance(world, Replicas) else {}
     return {AFTERWARDS: {**afterwards, "complaints": complaints(logs)}}
 
 
@@ -165,14 +208,16 @@ async def compare_once(world: World) -> dict[str, Any]:
         return comparison(await _states(connections, AFTERWARDS_NS))
 
 
-async def compare_nodes(world: World, limit_ns: int, *, writes: bool) -> dict[str, Any]:
+async def compare_nodes(world: World, limit_ns: int, methods: Collection[str]) -> dict[str, Any]:
     """After the load, ask until all nodes answer and agree, at most for `limit_ns`; return the last
-    `comparison`. With `writes` a write comes first.
+    `comparison`. If the client's `methods` have ``write``, a write comes first.
     """
-    must_write = writes
+    must_write = writes = "write" in methods
+    method = next((one for one in ("write", "txn") if one in methods), "")
     end_ns = world.now_ns() + limit_ns
     found: dict[str, Any] = {}
     with connected(world, client_nodes(world)) as connections:
+        test = in_step(world, connections, new_writes(connections, method)) if method else None
         while True:
             is_last = world.now_ns() >= end_ns
             if must_write and not is_last:
@@ -186,4 +231,6 @@ async def compare_nodes(world: World, limit_ns: int, *, writes: bool) -> dict[st
                 if keep_changing(before, found):
                     found[NEVER_AT_REST] = True
                 return found | await observations(world, connections, found, may_write=writes)
+            if wrong := await with_wrong_data(world, connections, test):
+                return wrong
             await world.sleep(AGAIN_NS)

@@ -70,7 +70,9 @@ class ClientTimeouts:
         """Node -> its timeout, once it has answered or has let the longest one pass."""
 
     def end_load(self, *, hopeless: bool = False) -> None:
-        """Take all later calls for final ones."""
+        """Take all later calls for final ones, at nodes that may just have started."""
+        self._first_ns.clear()
+        self._known_ns.clear()
         self.is_final, self.is_hopeless = True, hopeless
 
     def of_call(self, node: str, now_ns: int) -> int:

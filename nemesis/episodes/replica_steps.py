@@ -15,8 +15,11 @@ from harness.runner.node_states import (
     Connections,
     comparison,
     connected,
+    in_step,
     keep_changing,
+    new_writes,
     observations,
+    with_wrong_data,
     write_last,
 )
 from nemesis.episodes.course import Course
@@ -72,6 +75,10 @@ class ReplicaSteps:
         began_ns = waiting.awaited_since_ns = world.now_ns()
         limit_ns, pause_ns, is_nudged = self._settings.agree_ns, POLL_NS, False
         found: dict[str, Any] = {}
+        may_write = self._settings.may_write_keys
+        test = in_step(
+            world, connections, new_writes(connections) if may_write else self._load_once
+        )
         while not self._signals.has_failed:
             late_ns = world.now_ns() - began_ns - limit_ns
             replies = await self._states(connections)
@@ -81,9 +88,11 @@ class ReplicaSteps:
             if is_over or not (found["differing"] or found["silent"]):
                 waiting.awaited = {}
                 found |= {NUDGED: is_nudged, NEVER_AT_REST: keep_changing(before, found)}
-                may_write = self._settings.may_write_keys
                 return found | await observations(world, connections, found, may_write=may_write)
             waiting.awaited = {", ".join(connections): "they do not hold the same"}
+            if is_nudged and (wrong := await with_wrong_data(world, connections, test)):
+                waiting.awaited = {}
+                return wrong | {"at_ns": began_ns, "waited_ns": world.now_ns() - began_ns}
             if not is_nudged and found["waited_ns"] >= min(NUDGE_NS, limit_ns // 2):
                 is_nudged = await self._nudge(connections)
             await world.sleep(pause_ns)
@@ -106,11 +115,16 @@ class ReplicaSteps:
         """Make a write. One of the load might overwrite what differs, so it is the last resort."""
         if self._settings.may_write_keys:
             return await write_last(connections.values(), NUDGE_NS)
+        await self._load_once()
+        return True
+
+    async def _load_once(self) -> bool:
+        """Let the load go on until a write has succeeded, and return whether one has."""
         self._clients.count_from(self._world.now_ns())
         await self._faults.release()
-        await wait_until(self._world, lambda: self._clients.writes, NUDGE_NS)
+        has_written = await wait_until(self._world, lambda: self._clients.writes, NUDGE_NS)
         await self._faults.hold_writes()
-        return True
+        return has_written
 
 
 def _as_state(reply: Reply) -> Reply:

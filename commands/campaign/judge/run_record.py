@@ -17,6 +17,7 @@ from harness.checkers.finding_order import summary
 from harness.checkers.old_causes import cause_from_stored
 from harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
 from harness.checkers.run.episode_facts import ENTRIES_DONE
+from harness.checkers.run.waits_sat_out import WAITED_OUT
 from harness.checkers.signature import Cause
 from harness.generator import SECOND_NS
 from harness.records.cause_groups import signatures_in
@@ -101,6 +102,8 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     first_start_s: float = 0.0
     waited_s: float = 0.0
     """See `harness.checkers.run.cut_off.WAITED`."""
+    waited_out: tuple[str, ...] = ()
+    """See `harness.checkers.run.waits_sat_out`."""
     further_causes: tuple[str, ...] = ()
     blocks_pass: bool = False
     """Whether it is unknown for a reason that no number of valid seeds makes up for."""
@@ -207,6 +210,7 @@ def record_of(results: RunResult, run: str = "", kind: Kind = SEED) -> RunRecord
         what=what,
         first_start_s=results.first_start_ns / SECOND_NS,
         waited_s=0.0 if results.is_masked else results.facts.get(WAITED, 0.0),
+        waited_out=tuple(results.facts.get(WAITED_OUT, ())),
         blocks_pass=results.blocks_pass,
         sightings=tuple(results.sightings),
         is_complete=results.is_complete,

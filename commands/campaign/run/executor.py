@@ -18,7 +18,6 @@ from ctypes import c_bool
 from functools import partial
 from math import inf
 from multiprocessing.connection import wait as wait_for_pipes
-from multiprocessing.sharedctypes import RawValue
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
@@ -69,6 +68,8 @@ class Executor(ABC):
         self.jobs = jobs
         self.running: dict[Any, Any] = {}
         """The tasks without an outcome, oldest first, by their call, worker or future."""
+        self.waiting = 0
+        """So many of them hardly compute. They take no room, unless the user has set `jobs`."""
 
     def has_room(self) -> bool:
         """Return whether another call would begin at once."""
@@ -89,6 +90,9 @@ class Executor(ABC):
     @abstractmethod
     def stop(self, wait_s: float) -> list[CallEnd]:
         """Ask all calls to end within `wait_s`, and return the outcomes of those that had begun."""
+
+    def cut_off(self, task: Any) -> None:  # noqa: B027 - most executors cannot
+        """Ask one call to end soon."""
 
     def close(self) -> None:
         """End all workers."""
@@ -144,7 +148,6 @@ class Processes(Executor):
     def __init__(self, jobs: int, preload: Sequence[str] = (), *, reuse: bool = True) -> None:
         super().__init__(jobs)
         self._preload, self._reuse = preload, reuse
-        self._stop_flag = RawValue(c_bool)
         self._idle: deque[WorkerProcess] = deque()
         self._notes: list[ProcessNote] = []
         self._cpu_samples: deque[str] = deque(maxlen=_IDLE_SAMPLES)
@@ -155,8 +158,8 @@ class Processes(Executor):
         if self.jobs:
             return super().has_room()
         samples = self._cpu_samples
-        return len(self.running) < _JOBS_MIN or (
-            len(self.running) < _JOBS_FOR_EACH_CORE * len(os.sched_getaffinity(0))
+        return self._working < _JOBS_MIN or (
+            self._working < _JOBS_FOR_EACH_CORE * len(os.sched_getaffinity(0))
             and len(samples) == _IDLE_SAMPLES
             and idle_share(samples[0], samples[-1]) > _IDLE_SHARE_MIN
         )
@@ -169,13 +172,17 @@ class Processes(Executor):
             idle = idle_share(before, self._adjusted[1]) if before else least
             if idle < least:
                 self._short_jobs = max(cores + 1, self._short_jobs - 1)
-            elif idle > most and len(self.running) + 1 >= self._short_jobs:
+            elif idle > most and self._working + 1 >= self._short_jobs:
                 self._short_jobs = min(_JOBS_FOR_EACH_CORE * cores, self._short_jobs + 1)
-        return len(self.running) < self._short_jobs
+        return self._working < self._short_jobs
+
+    @property
+    def _working(self) -> int:
+        return len(self.running) - (0 if self.jobs else self.waiting)
 
     def start(self, task: Any, call: Callable[[], Any]) -> None:
         if not self._idle:
-            self._idle.append(WorkerProcess(self._stop_flag, self._preload, may_fork=self._reuse))
+            self._idle.append(WorkerProcess(self._preload, may_fork=self._reuse))
         self._idle[0].send(call)
         self.running[self._idle.popleft()] = task
         self._cpu_samples.clear()  # they do not show the load of this call
@@ -187,13 +194,18 @@ class Processes(Executor):
         return [self._receive(worker) for worker in [*self.running] if worker.connection in ready]
 
     def stop(self, wait_s: float) -> list[CallEnd]:
-        self._stop_flag.value = True
+        for worker in self.running:
+            worker.stop_flag.value = True
         outcomes, end_s = [], time.monotonic() + wait_s
         while self.running and (left_s := end_s - time.monotonic()) > 0:
             outcomes += self.wait(left_s)
         outcomes += [self._kill(worker, OutOfTime()) for worker in [*self.running]]
-        self._stop_flag.value = False
         return outcomes
+
+    def cut_off(self, task: Any) -> None:
+        for worker in self.running:
+            if self.running[worker] is task and not self.jobs:
+                worker.stop_flag.value = True
 
     def close(self) -> None:
         self.stop(0)

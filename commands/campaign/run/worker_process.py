@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from ctypes import c_bool
 from multiprocessing.connection import Connection
+from multiprocessing.sharedctypes import RawValue
 from pathlib import Path
 from typing import Any, Final
 from weakref import WeakSet
@@ -49,7 +50,7 @@ class WorkerDied(RunFailed):
 class WorkerProcess:
     """The parent's side of a worker, which makes one call at a time."""
 
-    def __init__(self, stop_flag: c_bool, preload: Sequence[str], *, may_fork: bool) -> None:
+    def __init__(self, preload: Sequence[str], *, may_fork: bool) -> None:
         # A fork server imports Reprise once more, which takes as long as a short simulated run.
         method = "fork" if may_fork and is_safe_to_fork() else "forkserver"
         context: Any = multiprocessing.get_context(method)
@@ -57,14 +58,17 @@ class WorkerProcess:
         self.connection, theirs = multiprocessing.Pipe()
         _parent_ends.add(self.connection)
         self.note = ProcessNote()
+        self.stop_flag = RawValue(c_bool)
+        """Set it to ask the call that is under way to end."""
         # The fork server may be older than the user's files and this environment.
-        given = (theirs, stop_flag, registered_files(), dict(os.environ), self.note.path)
+        given = (theirs, self.stop_flag, registered_files(), dict(os.environ), self.note.path)
         self._process = context.Process(target=_serve, args=given)
         with theirs, hidden_python_path():
             self._process.start()
 
     def send(self, call: Callable[[], Any]) -> None:
         """Start `call`."""
+        self.stop_flag.value = False
         with suppress(ConnectionError):  # `receive` reports that the worker is dead
             self.connection.send(call)
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -37,6 +37,7 @@ from commands.campaign.search.recorder import Recorder
 from commands.campaign.search.reruns import can_confirm, confirm, losses_that_matter, second_try
 from commands.campaign.search.runner import Order, Runner
 from commands.campaign.search.steering import LAG
+from commands.campaign.search.waiting_states import Standing, WaitingStates
 from commands.campaign.subjects.catalogue import subject_of
 from harness.records.explanation import add_to_explanation
 from harness.scenario import NO_NEMESIS
@@ -61,6 +62,17 @@ class _Pending:
         self.has_ended = False
         self.is_last = False
         """Whether the search stops once this is recorded."""
+        self.standing: Standing = "works"
+
+    @property
+    def was_dismissed(self) -> bool:
+        """Whether it is a crash state that was cut off because others were waiting too."""
+        is_cut_off = any(one.record.outcome == "cut off" for one in self.results)
+        return self.standing == "must end" and is_cut_off
+
+
+def _waiting_among(tasks: Iterable[_Pending]) -> int:
+    return sum(one.standing == "waits" for one in tasks)
 
 
 class SearchLoop:
@@ -85,7 +97,7 @@ class SearchLoop:
         self._pending: list[_Pending] = []
         self._unconfirmed: deque[AttemptResult] = deque()
         self._besides_load_s: list[float] = []
-        self._slowest_state_s = 0.0
+        self._waiting = WaitingStates()
         self._is_too_late = bool(recorder.seeds) and time.time() >= budget.end_s
         self._must_stop = recorder.has_failure and stop_at_first
         self._timed_s = time.monotonic()
@@ -108,6 +120,9 @@ class SearchLoop:
         has_stopped = self._must_stop or self.interrupted
         with self._noting_errors():
             self._receive(self._executor.stop(self._stop_wait_s(has_stopped=has_stopped)))
+        for seed in self._pending:
+            if seed.was_dismissed and self._waiting.may_end_well:
+                seed.results[-1] = seed.results[-1].with_record(waited_s=0.0)
         # Runs with a verdict come first: those that were cut off are compared with them.
         results = [result for seed in self._pending for result in seed.results]
         for result in sorted(results, key=lambda one: one.record.outcome == "cut off"):
@@ -147,7 +162,8 @@ class SearchLoop:
 
     def _timed_wait(self) -> list[CallEnd]:
         """Wait for calls to end, and charge those under way with their share of that time."""
-        kinds = [task.attempt.kind for task in self._executor.running.values()]
+        tasks = self._executor.running.values()
+        kinds = [one.attempt.kind for one in tasks if getattr(one, "standing", "") != "waits"]
         ends = self._executor.wait()
         before_s, self._timed_s = self._timed_s, time.monotonic()
         self._planner.states.spend(self._timed_s - before_s, kinds)
@@ -171,6 +187,7 @@ class SearchLoop:
 
     def _start_states(self) -> None:
         states, executor = self._planner.states, self._executor
+        self._set_waiting_states_aside()
         for pending in self._pending:
             # A second try starts at once, on the worker that its first try has freed.
             if pending.attempt.state and pending.started_s is None:
@@ -181,6 +198,16 @@ class SearchLoop:
                 return
             self._pending.append(_Pending(attempt))
             self._start(self._pending[-1])
+
+    def _set_waiting_states_aside(self) -> None:
+        running = [one for one in self._pending if one.started_s and not one.has_ended]
+        for one in running:
+            if (state := one.attempt.state) and one.standing == "works":
+                ran_s, waiting = time.time() - (one.started_s or 0.0), _waiting_among(running)
+                one.standing = self._waiting.standing(state, ran_s, waiting)
+                if one.standing == "must end":
+                    self._executor.cut_off(one)
+        self._executor.waiting = _waiting_among(running)
 
     def _plan_next(self) -> bool:
         """Add a seed to the pending ones, and return whether that was possible."""
@@ -224,7 +251,10 @@ class SearchLoop:
         return partial(runner.run_remotely if self._executor.is_remote else runner.run, order)
 
     def _next_to_record(self) -> _Pending | None:
-        ended = next((seed for seed in self._pending if seed.has_ended), None)
+        # Only in the end is it known what has become of the waits that others have sat out.
+        ended = next(
+            (one for one in self._pending if one.has_ended and not one.was_dismissed), None
+        )
         if ended is None or ended is self._pending[0] or not self._is_simulated:
             return ended
         started_s = self._pending[0].started_s
@@ -260,11 +290,11 @@ class SearchLoop:
             return
         life, result = result.life, self._runner.receive(replace(result, life=None))
         took_s = time.time() - (seed.started_s or 0.0)  # with the start of its process
-        if seed.attempt.state and result.record.outcome == "passed":
-            self._slowest_state_s = max(self._slowest_state_s, took_s)
-        elif seed.attempt.state and result.record.state == UNCHECKED:  # it cannot tell its wait
+        if seed.attempt.state:
+            self._waiting.learn(seed.attempt.state, result.record, took_s, seed.standing)
+        if seed.attempt.state and result.record.state == UNCHECKED:  # it cannot tell its wait
             until_cut_s = took_s - max(0.0, time.time() - self._budget.cut_s)
-            result = result.with_record(waited_s=max(0.0, until_cut_s - self._slowest_state_s))
+            result = result.with_record(waited_s=max(0.0, until_cut_s - self._waiting.slowest_s))
         record, scenario = result.record, seed.attempt.scenario
         seed.results = [
             replace(one, record=after_second_try(one.record, record)) for one in seed.results
@@ -289,6 +319,7 @@ class SearchLoop:
         end_s = budget.end_of(seed.attempt.number) if self._is_simulated else budget.end_s
         if not is_lost and (again := second_try(result, end_s - time.time())):
             seed.attempt, seed.started_s, seed.has_ended = again, None, False
+            seed.standing = "works"
         elif seed.attempt.is_recorded:
             self._planner.states.take_life(None if seed.is_last else life, result.took_s)
         elif seed.attempt.state:

@@ -27,14 +27,15 @@ from commands.campaign.systems.lives.survey import Survey
 from harness.checkers.run.episode_facts import INSTALLED
 from harness.records.cluster_states import StateCounts
 
-BUDGET_MIN_S: Final = 60.0
-"""Half of a shorter budget would go to the recording alone."""
+_FOR_SEEDS_S, _LONG_BUDGET_S = 60.0, 180.0
+"""In a search that is not long, states wait so long: the first seeds find most."""
+BUDGET_MIN_S: Final = _FOR_SEEDS_S + 10
 _FURTHER_SHARE: Final = 1 / 4
 """Once each kind was tried, other seeds promise more."""
 _LIFE_S: Final = 20.0
 """How long a life takes, until one was measured. It begins only if twice as much is left."""
-_CRASHES_OF_A_LIFE: Final = 150
-"""So many goals are expected of a recording, until one was made."""
+_CRASHES_OF_A_LIFE: Final = 450
+"""So much are the goals of a recording expected to cost, until one was made."""
 _MOSTLY: Final = 2 / 3
 """A recording is finished once earlier nights have tried this share of its goals."""
 
@@ -78,6 +79,8 @@ class StateTurns:
         self._crashes: dict[int, list[str]] = {}
         """The goals that each turn has brought."""
         self._life_s = _LIFE_S
+        self._is_late = False
+        """Whether too little time was left for a recording."""
         self.spent_s: defaultdict[Kind, float] = defaultdict(float)
 
     @property
@@ -95,7 +98,9 @@ class StateTurns:
         """The recordings and their crashes, with a guess for those that are still to be seen."""
         turns = [] if self.survey.is_blocked else self._turns
         recordings = [Goal(_goal_of(turn), RECORDING, _LIFE_S) for turn in turns]
-        each = max(map(len, self._crashes.values()), default=_CRASHES_OF_A_LIFE)
+        costs = {goal.name: goal.cost_s for goal in self.survey.goals}
+        sums = [sum(costs.get(name, 0) for name in one) for one in self._crashes.values()]
+        each = max(sums, default=_CRASHES_OF_A_LIFE)
         unseen = [Goal(f"crashes of {name}", CRASH_STATE, each) for name in self._missing(turns)]
         return [*recordings, *self.survey.goals, *unseen]
 
@@ -140,8 +145,12 @@ class StateTurns:
 
     @property
     def has_states(self) -> bool:
-        """Whether the newest recording has more to try."""
-        return not self.survey.is_done
+        """Whether there are states to try now. A recording gets a machine that they leave idle."""
+        is_short = not self._only and 0 < (self._budget_s or 0) < _LONG_BUDGET_S
+        if is_short and sum(self.spent_s.values()) < _FOR_SEEDS_S:
+            return False
+        is_recording = self._lives > self._lives_taken or (self._needs_life and not self._is_late)
+        return not (self.survey.is_done or is_recording)
 
     def spend(self, seconds: float, running: Sequence[Kind]) -> None:
         """Note that time has passed, which attempts of these kinds have shared."""
@@ -155,8 +164,8 @@ class StateTurns:
             needed_s = max(needed_s, self._own_s / max(1, self._lives))
         if self._budget_s and not self._only:
             left_s = min(left_s, 2 * (STATES_SHARE_MAX * self._budget_s - self._own_s))
-        is_late = left_s < needed_s and not (self._only and not self._lives)
-        if is_late or not (self._plan and self.has_turn and self._needs_life):
+        self._is_late = left_s < needed_s and not (self._only and not self._lives)
+        if self._is_late or not (self._plan and self.has_turn and self._needs_life):
             return None
         unused = (turn for turn in chain(self._turns, count()) if turn not in self._used)
         self._used.append(turn := next(unused))
@@ -198,4 +207,5 @@ class StateTurns:
 
     @property
     def _needs_life(self) -> bool:
-        return self.survey.is_done and self._lives == self._lives_taken
+        is_due = self._lives < len(self._turns) and not self.survey.has_new_and_cheap
+        return (is_due or self.survey.is_done) and self._lives == self._lives_taken

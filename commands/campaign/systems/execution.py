@@ -65,9 +65,11 @@ from commands.campaign.systems.stack_notes import how_to_separate, limits_of
 from commands.campaign.systems.versions import running_versions
 from commands.campaign.systems.watching import seen_in_short_run, watches_judged_runs
 from harness.checkers.run.cut_off import WAITED, longest_wait
+from harness.checkers.run.waits_sat_out import WAITED_OUT, waits_sat_out
 from harness.errors import UserMistake
 from harness.records.stuck_nodes import SeenNode, with_waits
 from harness.runner.test import triggers_of
+from harness.runner.timeouts import recovery_limits
 from harness.scenario import Scenario, dump_scenario, workloads_in
 from harness.store import RunFolder
 from harness.triggers import chain_of
@@ -304,6 +306,8 @@ def judge_system(
         finished.results["facts"][SPENT] = observed.spent_ms
     if observed.wait and not (observed.is_cut_off or plan.scenario.simulated):
         finished.results["facts"][WAITED] = round(observed.wait.duration_ns / 1e9, 1)
+    if finished.results.valid is True and (waits := _waits_sat_out(run, plan, observed)):
+        finished.results["facts"][WAITED_OUT] = dict.fromkeys(waits, 1)
     checkers = finished.results["checkers"]
     if plan.scenario.workload == "counter" and "counter" in checkers:
         checkers["linearizable"] = {**checkers["counter"], "evidence": [], "same_as": "counter"}
@@ -316,6 +320,11 @@ def judge_system(
         secrets=secrets_of_system(system),
     )
     return msgspec.structs.replace(finished, used=used, stores=plan.stores)
+
+
+def _waits_sat_out(run: ResolvedRun, plan: SystemPlan, observed: Observed) -> list[str]:
+    limit_ns = recovery_limits(run.system, observed.first_start_ns).serve_ns
+    return waits_sat_out(observed.journal.operations, limit_ns, plan.timeouts.final_ns)
 
 
 def _about_services(system: System, plan: SystemPlan, observed: Observed) -> dict[str, Any]:

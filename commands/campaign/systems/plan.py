@@ -234,6 +234,7 @@ def _settings(
         has_jobs=must_serve and "jobs" in load.stated and not awaits_work(scenario),
         replicas=load.replicas,
         agree_ns=clients.agree_ns,
+        with_one_log=frozenset(run.own_nodes if run.system.one_log else ()),
         compares_at_calm=all(fault.f == EPISODE for fault in scenario.faults),
         may_write_keys="register" in load.promises and not load.of_stores,
         lasting_exits=scenario.drawn.lasting_exits,

@@ -27,7 +27,7 @@ STUCK_MIN_S: Final = 10.0
 """A shorter wait is an ordinary recovery, whatever other runs need."""
 
 _SECOND_NS: Final = 1_000_000_000
-_AWAITED: Final = {
+AWAITED: Final = {
     AWAIT_SERVICE: "a first answer",
     CATCH_UP: "a node",
     COMPARE: "a node that differs from the others",
@@ -66,8 +66,8 @@ def pending_operations(history: Sequence[Operation]) -> list[Operation]:
 
 def _waiting_operations(history: Sequence[Operation], now_ns: int) -> Iterator[Wait]:
     for one in pending_operations(history):
-        if one.f in _AWAITED:
-            yield Wait(_AWAITED[one.f], now_ns - one.time_ns)
+        if one.f in AWAITED:
+            yield Wait(AWAITED[one.f], now_ns - one.time_ns)
 
 
 def _failing_last_reads(history: Sequence[Operation], now_ns: int) -> Iterator[Wait]:

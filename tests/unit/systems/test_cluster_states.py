@@ -26,9 +26,10 @@ from commands.campaign.seeds.life_plan import plan_lives
 from commands.campaign.seeds.seed_plan import listed_faults
 from commands.campaign.systems.lives import aimed_run, resumed_run
 from commands.campaign.systems.lives.life import Life, Stage
+from commands.campaign.systems.lives.losses import goal_of
 from commands.campaign.systems.lives.moments import moments_by_kind
 from commands.campaign.systems.lives.states import Crash, build_states
-from commands.campaign.systems.lives.survey import Survey, goal_of
+from commands.campaign.systems.lives.survey import Survey
 from harness.checkers.acceptance import Sighting
 from harness.checkers.signature import Cause
 from harness.history.operation import Operation

@@ -4,9 +4,12 @@
 `life`             pure: a recording, with its stages and who was a member when
 `recorded_run`     the run that makes one
 `moments`          pure: its moments, by kind, the rare kinds first
+`losses`           pure: the ways in which each kind is tried
 `states`           pure: disks, history and trace after a crash at one moment
+`state_queue`      pure: the states of one recording that are still to be tried
 `survey`           pure: which state is tried next, and the goals that the recordings have shown
 `resumed_run`      starts the nodes on one state, and judges that run
+`second_life`      what some states go through after their recovery
 `stored_state`     the folder ``state`` of such a run, for ``replay``
 `aimed_run`        one run that records, and tries the states of one stage: the test of a fix
 =================  =================================================================================

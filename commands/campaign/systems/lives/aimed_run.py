@@ -34,10 +34,11 @@ from commands.campaign.run.outcome import Finished
 from commands.campaign.run.stages import CHECKERS, report_stage
 from commands.campaign.systems.execution import execute_system
 from commands.campaign.systems.lives.life import Stage
+from commands.campaign.systems.lives.losses import WAYS, goal_of, is_aimed_at
 from commands.campaign.systems.lives.recorded_run import RecordedRun
 from commands.campaign.systems.lives.resumed_run import is_worth_keeping, tried_state
 from commands.campaign.systems.lives.states import StateOrder
-from commands.campaign.systems.lives.survey import Survey, goal_of
+from commands.campaign.systems.lives.survey import Survey
 from commands.campaign.systems.observation import OF_REAL_RUNS
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.evidence import untested
@@ -90,8 +91,8 @@ def execute_scenario(
 def _goals_of(aim: StateAim, survey: Survey, stages: Sequence[Stage]) -> Goals:
     """The crash that has failed must pass. If a fix has changed its kind, it may be any other."""
     effects = next((stage.effects for stage in stages if stage.name == aim.stage), None)
-    aimed = goal_of(aim.kind, aim.loss)
-    needed = [aimed] if aimed in survey.newest else survey.newest
+    aimed = {goal_of(aim.kind, way.name) for way in WAYS if is_aimed_at(way, aim)}
+    needed = aimed.intersection(survey.newest) or survey.newest
     words = f"not each kind of crash in the stage {aim.stage!r} has passed"
     wanted = [replace(one, if_missing=words) if one.name in needed else one for one in survey.goals]
     if effects is None:

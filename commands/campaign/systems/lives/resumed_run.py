@@ -17,6 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.masking.mask import Secrets
+from cluster.systems.system import System
 from cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory
 from cluster.worlds.masked_folder import mask_folder
 from cluster.worlds.system.resumed_world import ResumedWorld
@@ -31,6 +32,7 @@ from commands.campaign.systems.execution import (
     observe_in_real_time,
     store_scenario,
 )
+from commands.campaign.systems.lives.second_life import Maintained, Maintenance, second_life
 from commands.campaign.systems.lives.states import ClusterState, StateOrder
 from commands.campaign.systems.lives.stored_state import write_state
 from commands.campaign.systems.plan import SystemPlan
@@ -41,7 +43,15 @@ from harness.checkers.run.cut_off import STUCK_MIN_S
 from harness.checkers.run.exact_faults import ExactFaults
 from harness.checkers.run.unused_disks import UnusedDisks
 from harness.errors import HarnessError
-from harness.generator import clients, nemesis, on_threads, phases
+from harness.generator import (
+    SECOND_NS,
+    Generator,
+    Generatorish,
+    clients,
+    nemesis,
+    on_threads,
+    phases,
+)
 from harness.history.journal import Journal
 from harness.history.operation import COMPARE
 from harness.records.failure_cause import signatures_of
@@ -51,7 +61,7 @@ from harness.user_files import mistake_in_file, words_of
 from nemesis.package import Composed
 from nemesis.process import ProcessNemesis
 from nemesis.ready import ReadyNemesis
-from workloads.resuming import first_write, recall
+from workloads.resuming import NewWrites, recall
 
 _SETTLE_MIN_S: Final = 2.0
 """After a real crash the load goes on for a moment, in which stale replicas catch up."""
@@ -144,7 +154,9 @@ def _run(order: StateOrder, folder: RunFolder) -> tuple[Finished, Secrets]:
     make = partial(ResumedWorld, state.cluster)
     world = real_world(run, folder.path, make=make, home=state.cluster.home)
     assert isinstance(world, ResumedWorld)
-    observed = observe_in_real_time(run, folder, lambda: world, resume=partial(_resumed, state))
+    observed = observe_in_real_time(
+        run, folder, lambda: world, resume=partial(_resumed, state, run.system)
+    )
     finished = judge_system(run, *observed)
     results = finished.results.replace(crash_state=msgspec.to_builtins(state.crash))
     used = order.used if order.used.commands else finished.used
@@ -157,26 +169,37 @@ def _run(order: StateOrder, folder: RunFolder) -> tuple[Finished, Secrets]:
     return replace(finished, replayable=is_invalid), world.secrets
 
 
-def _resumed(state: ClusterState, plan: SystemPlan, journal: Journal) -> SystemPlan:
+def _resumed(state: ClusterState, system: System, plan: SystemPlan, journal: Journal) -> SystemPlan:
     """Put the history of `state` into `journal`, and return the plan of what follows it."""
     for event in state.history:
         journal.record(event, event.time_ns)
     test, workload, members = plan.test, plan.workload, state.cluster.members
-    recall(test, state.history)
+    recall(test, state.history, state.cluster.trace)
+    writes = NewWrites(test.workload, plan.timeouts)
+
+    def recovery() -> Generator:
+        return phases(
+            nemesis([{"f": "resume"}, {"f": "start"}, {"f": CATCH_UP}]),
+            clients(writes.until_one_succeeds(plan.settings.recovery_ns)),
+            # Later writes might overwrite what differs.
+            on_threads([0], [{"f": COMPARE}] if plan.settings.replicas else []),
+        )
+
+    lives: list[Generatorish] = [recovery()]
+    checkers = [checker for checker in test.checkers if checker.name not in _OF_THE_LIFE]
+    if state.crash.second_life:
+        load = clients(writes.further_load(state.history))
+        lives += second_life(
+            journal.operations, members, system.maintenance, recovery=recovery, load=load
+        )
+        checkers.append(Maintained())
     ready = ReadyNemesis(lambda is_lost: plan.timeouts.end_load(hopeless=is_lost))
-    comparison = [{"f": COMPARE}] if plan.settings.replicas else []
-    generator = phases(
-        nemesis([{"f": "resume"}, {"f": "start"}, {"f": CATCH_UP}]),
-        clients(first_write(test.workload, plan.settings.recovery_ns, plan.timeouts)),
-        on_threads([0], comparison),  # before the ending overwrites what differs
-        clients(workload.final_generator),
-        workload.epilogue,
-    )
+    maintenance = Maintenance(round(system.failover_timeout_s * SECOND_NS))
     test = replace(
         test,
-        generator=generator,
-        nemesis=Composed([ProcessNemesis(), ready]),
+        generator=phases(*lives, clients(workload.final_generator), workload.epilogue),
+        nemesis=Composed([ProcessNemesis(), ready, maintenance]),
         client_nodes=tuple(node if node in members else members[0] for node in test.client_nodes),
-        checkers=tuple(checker for checker in test.checkers if checker.name not in _OF_THE_LIFE),
+        checkers=tuple(checkers),
     )
     return replace(plan, test=test)

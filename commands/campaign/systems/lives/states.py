@@ -25,9 +25,10 @@ from cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
 from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, Kind, Seen
 from commands.campaign.project.keeping import Used
 from commands.campaign.systems.lives.life import Life, Log
+from commands.campaign.systems.lives.losses import FURTHER_LIFE, ZEROS, Way
 from commands.campaign.systems.lives.moments import Moment
 from harness.history.operation import NEMESIS, Operation
-from harness.records.cluster_states import AroundCrash, ClusterCrash, Loss
+from harness.records.cluster_states import SECOND_LIFE, AroundCrash, ClusterCrash, Loss
 from harness.scenario import Scenario
 from workloads.resuming import cut_history
 
@@ -37,7 +38,9 @@ _LOG_BYTES: Final = 8192
 
 
 class Crash(NamedTuple):
-    """A crash to be built. A partial loss hits `node`, and `draw` says which one."""
+    """A crash to be built. A partial loss hits `node`, and `draw` says which one: among those
+    that leave `zeros`, or among the others.
+    """
 
     at_ns: int
     node: str
@@ -45,6 +48,8 @@ class Crash(NamedTuple):
     kind: str
     loss: Loss
     draw: int = 0
+    zeros: bool = False
+    second_life: bool = False
 
 
 class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
@@ -59,7 +64,8 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
         """Equal for states with the same disks, boots, members and answers, within one process."""
         nodes = self.cluster.nodes.values()
         parts = [(node.disk.digest, node.boot_id, node.membership) for node in nodes]
-        return hash((*parts, sum(event.type == "ok" for event in self.history)))
+        answers = sum(event.type == "ok" for event in self.history)
+        return hash((*parts, answers, self.crash.second_life))
 
 
 class StateOrder(msgspec.Struct, frozen=True, eq=False):
@@ -77,8 +83,13 @@ class StateOrder(msgspec.Struct, frozen=True, eq=False):
         """Which kind of attempt it makes."""
         return CONTROL if self.state.crash.kind == CONTROL else CRASH_STATE
 
+    @property
+    def cost(self) -> float:
+        """See `Way`."""
+        return FURTHER_LIFE.cost if self.state.crash.second_life else 1.0
 
-def crash_at(life: Life, moment: Moment, kind: str, loss: Loss, draw: int = 0) -> Crash:
+
+def crash_at(life: Life, moment: Moment, kind: str, way: Way, draw: int = 0) -> Crash:
     """Return a crash as late in `moment` as can be, since most was acknowledged by then. A power
     loss comes before one of its syncs, if it has any.
     """
@@ -86,12 +97,13 @@ def crash_at(life: Life, moment: Moment, kind: str, loss: Loss, draw: int = 0) -
     times_ns = [
         operation.at_ns - 1
         for operation in operations[moment.first : moment.last]
-        if loss != "kill" and operation.kind in SYNCS
+        if way.loss != "kill" and operation.kind in SYNCS
     ]
     stage = next(stage for stage in life.stages if stage.name == moment.stage)
     times_ns = [time_ns for time_ns in times_ns if time_ns >= stage.begin_ns]
     times_ns = times_ns or [operations[moment.last].at_ns - 1]
-    return Crash(times_ns[draw % len(times_ns)], moment.node, moment.stage, kind, loss, draw)
+    crash = Crash(times_ns[draw % len(times_ns)], moment.node, moment.stage, kind, way.loss, draw)
+    return crash._replace(zeros=way == ZEROS, second_life=way.name == SECOND_LIFE)
 
 
 def build_states(life: Life, crashes: Sequence[Crash]) -> list[ClusterState]:
@@ -103,7 +115,7 @@ def build_states(life: Life, crashes: Sequence[Crash]) -> list[ClusterState]:
 
 def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> ClusterState:
     at_ns = crash.at_ns
-    losses = {node: _loss_at(disk, node, crash) for node, disk in disks.items()}
+    losses = _losses(disks, crash)
     images = {node: image_of(disk, losses[node]).copy() for node, disk in disks.items()}
     told = ClusterCrash(
         node=crash.node,
@@ -111,6 +123,7 @@ def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> Clust
         stage=crash.stage,
         kind=crash.kind,
         loss=crash.loss,
+        second_life=crash.second_life,
         operations={node: _around(disk, images[node]) for node, disk in disks.items()},
     )
     trace = [event for event in life.trace if event.at_ns <= at_ns]
@@ -146,16 +159,26 @@ def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> Clust
     return ClusterState(crash=told, cluster=cluster, history=history)
 
 
-def _loss_at(disk: ReplayedDisk, node: str, crash: Crash) -> CrashState:
-    point = bisect_right(disk.operations, crash.at_ns, key=lambda operation: operation.at_ns)
-    disk.seek(point)
-    if crash.loss == "power loss":
-        return CrashState(point, tuple(disk.unsynced()))
-    if crash.loss == "partial loss" and node == crash.node:
-        parts = [*partial_losses(disk, [point]), *further_states(disk, [point])]
-        if parts:
-            return parts[crash.draw % len(parts)][1]
-    return CrashState(point)
+def _losses(disks: Mapping[str, ReplayedDisk], crash: Crash) -> dict[str, CrashState]:
+    """A partial loss that its node cannot have is a whole one, which has the same digest."""
+    for disk in disks.values():
+        disk.seek(bisect_right(disk.operations, crash.at_ns, key=lambda one: one.at_ns))
+    nothing_lost = {node: CrashState(disk.point) for node, disk in disks.items()}
+    if crash.loss == "kill":
+        return nothing_lost
+    if crash.loss == "partial loss" and (parts := _partial_losses(disks[crash.node], crash)):
+        return nothing_lost | {crash.node: parts[crash.draw % len(parts)]}
+    return {node: CrashState(disk.point, tuple(disk.unsynced())) for node, disk in disks.items()}
+
+
+def _partial_losses(disk: ReplayedDisk, crash: Crash) -> list[CrashState]:
+    """Return those with zeros; or else the torn writes, if there are any, or the other ones."""
+    points, unsynced = [disk.point], {*disk.unsynced()}
+    states = [state for _, state in (*partial_losses(disk, points), *further_states(disk, points))]
+    if crash.zeros:
+        return [state for state in states if state.zeroed]
+    states = [state for state in states if state.lost and not state.zeroed]
+    return [one for one in states if one.part] or [one for one in states if {*one.lost} < unsynced]
 
 
 def _around(disk: ReplayedDisk, image: Image) -> AroundCrash:

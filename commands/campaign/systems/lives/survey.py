@@ -2,14 +2,15 @@
 
 Each recording begins with its *control*: the state of a crash that the recorded run has really
 survived. If that fails twice, the nodes may depend on something that was not recorded, and no state
-of theirs can be trusted. Then each kind of moment gets a kill and a power loss.
+of theirs can be trusted. Then each kind of moment is tried in each way, the cheap ones first.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict, deque
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
+from math import inf
 from random import Random
 from typing import Final
 
@@ -20,32 +21,36 @@ from cluster.worlds.disks.file_kinds import kind_of_path
 from commands.campaign.judge.goals import Ages, Goal, turn_by_age
 from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, RECORDING, REPLACED, RunRecord
 from commands.campaign.systems.lives.life import Life
+from commands.campaign.systems.lives.losses import (
+    FURTHER_LIFE,
+    KILL,
+    PARTIAL_LOSS,
+    POWER_LOSS,
+    ZEROS,
+    Way,
+    goal_of,
+    is_aimed_at,
+    way_and_kind,
+    ways_for,
+)
 from commands.campaign.systems.lives.moments import Moment, in_first_stage, moments_by_kind
-from commands.campaign.systems.lives.states import Crash, StateOrder, build_states, crash_at
-from harness.records.cluster_states import ClusterCrash, Loss, StateCounts
+from commands.campaign.systems.lives.state_queue import NEW_AND_CHEAP, Planned, StateQueue, Turn
+from commands.campaign.systems.lives.states import Crash, StateOrder, crash_at
+from harness.records.cluster_states import ClusterCrash, StateCounts
 from harness.scenario import Scenario, StateAim
 from nemesis.episodes.life import CRASH_OF_ALL, STAGE
 
 _FURTHER_ROUNDS: Final = 2
 """Then a new recording is worth more, with its other workload and timing."""
 _AIMED_MOMENTS: Final = 8
-_KILLS_AHEAD: Final = 3
-"""Kills go through the kinds so many times as fast as power losses, which every seed ends with."""
-_BUILT_MAX, _BUILT_BYTES = 100, 1 << 31
-"""So many states are built at once; fewer if their sizes would add up to more."""
-_AT: Final = " at "
-
-
-def goal_of(kind: str, loss: Loss) -> str:
-    """Return the name of the goal that is one kind of crash with one kind of loss."""
-    return f"{loss}{_AT}{kind}"
 
 
 class Survey:
-    """Goes through one recording after the other. Without `power` it tries only kills."""
+    """Goes through the recordings of a search. Without `power` no state loses anything."""
 
     def __init__(self, *, power: bool, earlier: Ages | None = None) -> None:
-        self._losses: tuple[Loss, ...] = ("kill", "power loss") if power else ("kill",)
+        self._has_power = power
+        self._ways = ways_for(kills=True, power=power)
         self._earlier = earlier or {}
         self.covered: set[str] = set()
         self.newest: list[str] = []
@@ -53,13 +58,10 @@ class Survey:
         self.recordings = 0
         self.is_blocked = False
         """Whether no further recording would give states either."""
-        self._life: Life | None = None
-        self._crashes: deque[Crash] = deque()
-        self._orders: deque[StateOrder] = deque()
+        self._queues: list[StateQueue] = []
         self._goals: dict[str, Goal] = {}
-        self._digests: set[str] = set()
-        """Those of the states that this recording has given."""
-        self._awaits_control = False
+        self._unproven: StateQueue | None = None
+        """That whose control is under way."""
         self._under_way: Counter[str] = Counter()
         self._gaps: dict[str, None] = {}
         self._stages: dict[str, str] = {}
@@ -68,7 +70,7 @@ class Survey:
     @property
     def goals(self) -> list[Goal]:
         """The crashes that were seen, or tried on earlier nights, as far as they can be tried."""
-        earlier = {name: Goal(name, CRASH_STATE) for name in self._of_crashes(self._earlier)}
+        earlier = {name: self._goal(name) for name in self._of_crashes(self._earlier)}
         goals = (earlier | self._goals).values()
         return [goal for goal in goals if not self.is_blocked or self.was_tried(goal.name)]
 
@@ -85,8 +87,14 @@ class Survey:
 
     @property
     def is_done(self) -> bool:
-        """Whether the newest recording has no further state to hand out."""
-        return not (self._crashes or self._orders or self._awaits_control)
+        """Whether no recording has a further state to hand out."""
+        return not (self._unproven or any(queue.planned for queue in self._queues))
+
+    @property
+    def has_new_and_cheap(self) -> bool:
+        """Whether a state is left that promises more than another recording."""
+        turns = (queue.planned[0].turn for queue in self._queues if queue.planned)
+        return bool(self._unproven) or any(turn[:2] == NEW_AND_CHEAP[:2] for turn in turns)
 
     def was_tried(self, goal: str) -> bool:
         """Return whether this search or an earlier night has tried `goal`."""
@@ -94,33 +102,30 @@ class Survey:
 
     def take(self, life: Life, *, repeats: bool = True, goes_further: bool = False) -> None:
         """Plan the new kinds of `life`, or those that its scenario aims at. Those of earlier nights
-        follow if it `repeats`, and other moments and partial losses if it `goes_further`.
+        follow if it `repeats`, and other moments if it `goes_further`.
         """
         self.recordings += 1
-        self._life, self._digests = life, set()
         for stage, reason in life.dropped_stages().items():
             self._stages.setdefault(stage, reason)
         self._stages |= {stage.name: "" for stage in life.stages}
         if control := self._control_of(life):
             planned = self._plan(life, repeats=repeats, goes_further=goes_further)
-            self._crashes = deque([control, *planned])
+            self._queues.append(StateQueue(life, [Planned(NEW_AND_CHEAP, "", control), *planned]))
 
     def next_order(self) -> StateOrder | None:
         """Return the next state; None if there is none for now."""
-        while self._crashes and not self._orders:
-            self._build()
-        if self._awaits_control or not self._orders:
-            return None
-        order = self._orders.popleft()
-        self._awaits_control = order.kind == CONTROL
-        self._under_way.update(order.goals)
-        return order
+        self._queues = [queue for queue in self._queues if queue.planned]
+        while left := [one for one in self._queues if one.planned and one is not self._unproven]:
+            if order := self._order_from(min(left, key=lambda queue: queue.planned[0].turn)):
+                self._under_way.update(order.goals)
+                return order
+        return None
 
     def recall(self, attempts: Sequence[RunRecord]) -> None:
         """Take what an interrupted search has tried."""
         self.covered.update(name for one in attempts for name in one.covered)
         self.recordings += sum(one.kind == RECORDING and bool(one.covered) for one in attempts)
-        self._goals |= {name: Goal(name, CRASH_STATE) for name in self._of_crashes(self.covered)}
+        self._goals |= {name: self._goal(name) for name in self._of_crashes(self.covered)}
 
     def learn(self, *tries: RunRecord) -> None:
         """Take the records of all tries of a state."""
@@ -130,54 +135,71 @@ class Survey:
         self.covered.update(record.covered)
         if record.kind != CONTROL or record.outcome == "cut off":
             return
-        self._awaits_control = False
+        queue, self._unproven = self._unproven, None
         if record.outcome in ("failed", "error"):
             self._block(f"a crash that the nodes have survived fails when rebuilt: {record.what}")
-        elif record.outcome == "unknown":  # the next recording may have more luck
-            self._crashes.clear()
-            self._orders.clear()
+        elif queue and record.outcome == "unknown":  # the next recording may have more luck
+            queue.planned.clear()
 
     def counts(self, attempts: Sequence[RunRecord]) -> StateCounts:
         """Return how far these attempts have come."""
         states = [one for one in attempts if one.kind == CRASH_STATE and one.state != REPLACED]
         ended = [one for one in states if one.outcome != "cut off"]
         covered = {name for one in attempts for name in one.covered}
-        kinds, untried, earlier = set[str](), set[str](), set[str]()
-        for goal in self.goals:
-            kinds.add(kind := goal.name.partition(_AT)[2])
-            if not goal.is_in(covered):
-                (earlier if goal.name in self._earlier else untried).add(kind)
+        goals = [(*way_and_kind(goal.name), goal) for goal in self.goals]
+        kinds = {kind for _, kind, _ in goals}
+        missing = [(way, kind, goal) for way, kind, goal in goals if not goal.is_in(covered)]
+
+        def tried(*ways: Way, tonight: bool = False) -> set[str]:
+            names = {way.name for way in ways}
+            own = {kind for way, kind, _ in goals if way in names}
+            return own - {
+                kind
+                for way, kind, goal in missing
+                if way in names and (tonight or goal.name not in self._earlier)
+            }
+
+        cheap = (KILL, POWER_LOSS)
+        losses = Counter(way_and_kind(goal)[0] for one in ended for goal in one.goals[:1])
+        loss_of = {way.name: way.loss for way in self._ways}
         outcomes = Counter(one.outcome for one in ended)
         accepted = sum(bool(one.accepted_causes) and one.outcome != "failed" for one in ended)
         return StateCounts(
             recordings=self.recordings,
             kinds=len(kinds),
-            kinds_tried=len(kinds - untried),
-            kinds_tried_earlier=len(earlier - untried),
+            kinds_tried=len(tried(*cheap)),
+            kinds_tried_earlier=len(tried(*cheap) - tried(*cheap, tonight=True)),
+            kinds_with_partial_loss=len(tried(PARTIAL_LOSS, ZEROS)) if self._has_power else None,
+            kinds_with_second_life=len(tried(FURTHER_LIFE)),
             states=len(ended),
-            power_losses=sum(
-                not goal.startswith("kill") for one in ended for goal in one.goals[:1]
-            ),
+            power_losses=sum(losses[way] for way in loss_of if loss_of[way] != "kill"),
+            losses=dict(losses),
             failed=outcomes["failed"],
             accepted=accepted,
             inherited=sum(one.outcome == "masked" and not one.accepted_causes for one in ended),
             unknown=outcomes["unknown"] + outcomes["error"],
             cut_off=len(states) - len(ended),
             gaps=self.gaps,
+            waited_out=dict(Counter(words for one in states for words in one.waited_out)),
         )
 
     def _of_crashes(self, goals: Iterable[str]) -> list[str]:
-        losses = tuple(goal_of("", loss) for loss in self._losses)
-        return [name for name in goals if name.startswith(losses)]
+        ways = {way.name for way in self._ways}
+        return [name for name in goals if way_and_kind(name)[0] in ways]
+
+    def _goal(self, name: str) -> Goal:
+        cost = next(way.cost for way in self._ways if way.name == way_and_kind(name)[0])
+        return Goal(name, CRASH_STATE, cost)
 
     def _control_of(self, life: Life) -> Crash | None:
         """Note the gaps of `life`, and return its control if it can have states."""
-        obstacle = life.obstacle
-        if file := life.mapped_file():
+        obstacle, file = life.obstacle, life.mapped_file()
+        has_kills = KILL in self._ways and not file
+        self._ways = ways_for(kills=has_kills, power=self._has_power, zeros=life.scenario.zeros)
+        if file:
             # A kill keeps such writes, but the recording has them only from their writeback on.
             mapped = f"{kind_of_path(file)} is written through memory"
-            self._losses = tuple(loss for loss in self._losses if loss != "kill")
-            if self._losses:
+            if self._ways:
                 self._gaps[f"the crash states have no kills: {mapped}"] = None
             else:
                 obstacle = obstacle or mapped
@@ -192,61 +214,55 @@ class Survey:
         at_ns = max(ends_ns, default=stage.begin_ns)
         return Crash(at_ns, next(iter(life.disks)), stage.name, CONTROL, "kill")
 
-    def _plan(self, life: Life, *, repeats: bool, goes_further: bool) -> Iterator[Crash]:
+    def _plan(self, life: Life, *, repeats: bool, goes_further: bool) -> Iterator[Planned]:
         aim, draw = life.scenario.drawn.states, Random(life.scenario.seed)  # noqa: S311 - it must repeat
         found = moments_by_kind(life, aim.stage if aim else "")
         kinds = {str(kind): moments for kind, moments in found.items()}
+        aimed = [way for way in self._ways if aim and is_aimed_at(way, aim)]
+        ways = [way for way in self._ways if not (aim and way.is_dear) or way in aimed]
+        queued = {one.goal for queue in self._queues for one in queue.planned}
 
-        def crash(kind: str, loss: Loss, moment: Moment | None = None) -> Crash:
+        def planned(turn: Turn, kind: str, way: Way, moment: Moment | None = None) -> Planned:
             moment = moment or draw.choice(kinds[kind])
-            return crash_at(life, moment, kind, loss, draw.randrange(1 << 30))
+            crash = crash_at(life, moment, kind, way, draw.randrange(1 << 30))
+            return Planned(turn, goal_of(kind, way.name), crash)
 
-        if aim and aim.kind in kinds and (aim.loss != "kill" or "kill" in self._losses):
-            yield from (crash(aim.kind, aim.loss) for _ in range(_AIMED_MOMENTS))
-        firsts, self.newest = [], []
+        if aim and aim.kind in kinds:
+            for way in aimed * _AIMED_MOMENTS:
+                yield planned(NEW_AND_CHEAP, aim.kind, way)
+        self.newest = []
         for rank, kind in enumerate(kinds, 1):
             moment = draw.choice(in_first_stage(life, kinds[kind]))
-            for loss in self._losses:
-                self.newest.append(name := goal_of(kind, loss))
-                goal = self._goals.setdefault(name, Goal(name, CRASH_STATE))
+            for way in ways:
+                self.newest.append(name := goal_of(kind, way.name))
+                goal = self._goals.setdefault(name, self._goal(name))
                 is_due = not goal.is_in(self.covered) and (repeats or name not in self._earlier)
-                if is_due and not self._under_way[name]:
-                    turn = rank if loss == "kill" else _KILLS_AHEAD * rank
-                    firsts.append(
-                        (turn_by_age(name, self._earlier), turn, crash(kind, loss, moment))
-                    )
-        yield from (first for *_, first in sorted(firsts))
-        partial: tuple[Loss, ...] = ("partial loss",) if "power loss" in self._losses else ()
-        if aim and aim.loss == "partial loss":  # a fix may have changed the kind that has failed
-            yield from (crash(kind, aim.loss) for kind in kinds)
+                if is_due and not (self._under_way[name] or name in queued):
+                    turn = Turn(turn_by_age(name, self._earlier), way.is_dear, way.slower * rank)
+                    yield planned(turn, kind, way, moment)
         for _ in range(_FURTHER_ROUNDS if goes_further else 0):
-            yield from (crash(kind, loss) for kind in kinds for loss in (*partial, *self._losses))
+            yield from (planned(Turn(inf), kind, way) for kind in kinds for way in ways)
 
-    def _build(self) -> None:
-        life = self._life
-        assert life is not None
-        size = sum(len(disk.data) for disk in life.disks.values())
-        count = min(_BUILT_MAX, _BUILT_BYTES // (size + 1) + 1, len(self._crashes))
-        for state in build_states(life, [self._crashes.popleft() for _ in range(count)]):
-            name, digest = goal_of(state.crash.kind, state.crash.loss), f"state {state.digest}"
-            if state.crash.kind == CONTROL:
-                goals: tuple[str, ...] = ()
-            elif digest not in self._digests:
-                self._digests.add(digest)
-                goals = (name, digest)
-            else:
-                if name in self._goals and not self._goals[name].is_in(self.covered):
-                    self._goals[name] = Goal(name, CRASH_STATE, equal_to=digest)
-                continue
-            order = StateOrder(state, _aimed_at(life, state.crash), life.used, life.causes, goals)
-            self._orders.append(order)
+    def _order_from(self, queue: StateQueue) -> StateOrder | None:
+        """Take the next state of `queue`; None if that has given an equal one before."""
+        (_, name, _), state = queue.take()
+        life, digest = queue.life, f"state {state.digest}"
+        if state.crash.kind == CONTROL:
+            self._unproven = queue
+        elif digest in queue.digests:
+            if not self._goals[name].is_in(self.covered):
+                self._goals[name] = replace(self._goals[name], equal_to=digest)
+            return None
+        else:
+            queue.digests.add(digest)
+        goals = (name, digest) if name else ()
+        return StateOrder(state, _aimed_at(life, state.crash), life.used, life.causes, goals)
 
     def _block(self, reason: str) -> None:
         further = "further " if self._of_crashes(self.covered) else ""
         self._gaps[f"no {further}crash states: {reason}"] = None
         self.is_blocked = True
-        self._crashes.clear()
-        self._orders.clear()
+        self._queues.clear()
 
 
 def _aimed_at(life: Life, crash: ClusterCrash) -> Scenario:
@@ -256,6 +272,7 @@ def _aimed_at(life: Life, crash: ClusterCrash) -> Scenario:
         return scenario
     effects = next(stage.effects for stage in life.stages if stage.name == crash.stage)
     aim = StateAim(stage=crash.stage, kind=crash.kind, loss=crash.loss, effects=effects)
+    aim = replace(aim, second_life=crash.second_life)
     names = [fault.value.get(STAGE) for fault in scenario.faults]
     faults = scenario.faults[: 1 + max(names.index(crash.stage), names.index(CRASH_OF_ALL))]
     return replace(scenario, faults=faults, drawn=replace(scenario.drawn, states=aim))

@@ -1,0 +1,49 @@
+"""Tell the crash states that only wait, as for a node that is stuck, from those that work. Pure.
+
+The first to wait get their whole timeout, and leave their place to other attempts meanwhile. Each
+still has its nodes running, so further ones are cut off, and a later recording tries them again.
+"""
+
+from __future__ import annotations
+
+from statistics import median
+from typing import Final, Literal
+
+from commands.campaign.judge.run_record import CONTROL, RunRecord
+from commands.campaign.systems.lives.states import StateOrder
+from harness.checkers.run.cut_off import STUCK_MIN_S
+
+Standing = Literal["works", "waits", "must end"]
+
+_WAITING_MAX: Final = 3
+_SLOW_MAX: Final = 12
+"""So many may wait where long waits end well, and none is cut off there."""
+_FAR_LONGER: Final = 3
+
+
+class WaitingStates:
+    """Learns from the states of one search."""
+
+    def __init__(self) -> None:
+        self._passed_s: list[float] = []
+        self.slowest_s = 0.0
+        """How long the slowest took that has passed."""
+        self.may_end_well = False
+        """Whether one that has waited has passed, or has had only causes that are known."""
+
+    def learn(self, state: StateOrder, record: RunRecord, took_s: float, was: Standing) -> None:
+        """Take a state that has ended."""
+        if record.outcome == "passed":
+            self._passed_s.append(took_s / state.cost)
+            self.slowest_s = max(self.slowest_s, took_s)
+        self.may_end_well |= was == "waits" and record.outcome in ("passed", "masked")
+
+    def standing(self, state: StateOrder, ran_s: float, waiting: int) -> Standing:
+        """Judge a state that has run so long, while so many others are `waiting`."""
+        usual_s = state.cost * median(self._passed_s) if self._passed_s else ran_s
+        # One that is cut off after a shorter wait would raise no doubt.
+        if ran_s < _FAR_LONGER * usual_s + STUCK_MIN_S:
+            return "works"
+        if self.may_end_well:
+            return "waits" if waiting < _SLOW_MAX else "works"
+        return "waits" if waiting < _WAITING_MAX or state.kind == CONTROL else "must end"

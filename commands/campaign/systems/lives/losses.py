@@ -1,0 +1,56 @@
+"""The ways in which each kind of moment is tried, and the goals that they make. Pure."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from harness.records.cluster_states import SECOND_LIFE, Loss
+from harness.scenario import StateAim
+
+_AT: Final = " at "
+
+
+class Way(NamedTuple):
+    """One of them. Kills go through the kinds `slower` times as fast, and take 1 / `cost` of the
+    time. Those that are `dear` wait until all recordings have had the others.
+    """
+
+    name: str
+    loss: Loss
+    slower: int = 1
+    cost: float = 1.0
+    is_dear: bool = False
+
+
+KILL: Final = Way("kill", "kill")
+POWER_LOSS: Final = Way("power loss", "power loss", slower=3)
+"""Every seed ends with one too."""
+PARTIAL_LOSS: Final = Way("partial loss", "partial loss", is_dear=True)
+ZEROS: Final = Way("loss with zeros", "partial loss", is_dear=True)
+FURTHER_LIFE: Final = Way(SECOND_LIFE, "kill", cost=3.0, is_dear=True)
+WAYS: Final = (KILL, POWER_LOSS, PARTIAL_LOSS, ZEROS, FURTHER_LIFE)
+
+
+def ways_for(*, kills: bool, power: bool, zeros: bool = True) -> tuple[Way, ...]:
+    """Return those for a system that may have these faults."""
+    losses = (POWER_LOSS, PARTIAL_LOSS, *[ZEROS] * zeros) if power else ()
+    plain = (*[KILL] * kills, *losses)
+    return (*plain, FURTHER_LIFE._replace(loss=plain[0].loss)) if plain else ()
+
+
+def is_aimed_at(way: Way, aim: StateAim) -> bool:
+    """Return whether a state of this `way` is like the one that has failed."""
+    if aim.second_life or way.name == SECOND_LIFE:
+        return aim.second_life and way.name == SECOND_LIFE
+    return way.loss == aim.loss
+
+
+def goal_of(kind: str, way: str) -> str:
+    """Return the name of the goal that is one kind of crash, tried in one way."""
+    return f"{way}{_AT}{kind}"
+
+
+def way_and_kind(goal: str) -> tuple[str, str]:
+    """Return what `goal_of` was given."""
+    way, _, kind = goal.partition(_AT)
+    return way, kind

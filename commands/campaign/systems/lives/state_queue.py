@@ -1,0 +1,53 @@
+"""The crashes of one recording that are still to be tried, in their order. Pure."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+from commands.campaign.systems.lives.life import Life
+from commands.campaign.systems.lives.states import ClusterState, Crash, build_states
+
+_BUILT_MAX, _BUILT_BYTES = 100, 1 << 31
+"""So many states are built at once; fewer if their sizes would add up to more."""
+
+
+class Turn(NamedTuple):
+    """When a crash is due. `age` is that of `commands.campaign.judge.goals.turn_by_age`."""
+
+    age: float
+    is_dear: bool = False
+    rank: int = 0
+
+
+NEW_AND_CHEAP: Final = Turn(float("-inf"))
+"""The earliest of all turns."""
+
+
+class Planned(NamedTuple):
+    """A crash, with its turn and the goal that it is for."""
+
+    turn: Turn
+    goal: str
+    crash: Crash
+
+
+class StateQueue:
+    """Builds the states of `life` a batch at a time."""
+
+    def __init__(self, life: Life, planned: Iterable[Planned]) -> None:
+        self.life = life
+        self.planned = deque(sorted(planned, key=lambda one: one.turn))
+        self.digests: set[str] = set()
+        """Those of the states that were handed out."""
+        self._built: deque[ClusterState] = deque()
+
+    def take(self) -> tuple[Planned, ClusterState]:
+        """Return the next crash, and its state."""
+        if not self._built:
+            size = sum(len(disk.data) for disk in self.life.disks.values())
+            count = min(_BUILT_MAX, _BUILT_BYTES // (size + 1) + 1)
+            crashes = [one.crash for one in [*self.planned][:count]]
+            self._built += build_states(self.life, crashes)
+        return self.planned.popleft(), self._built.popleft()

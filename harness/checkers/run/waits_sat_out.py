@@ -1,0 +1,46 @@
+"""Name the waits that a run has sat out to their limit, although it passes. Pure.
+
+Such a wait has proved nothing, and it costs the same time in every further seed and crash state.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.cut_off import AWAITED
+from harness.history.joint import plain_name
+from harness.history.operation import NEMESIS, Operation
+
+WAITED_OUT: Final = "waited_out"
+"""The fact that counts them, by their words."""
+_SECOND_NS: Final = 1_000_000_000
+
+
+def waits_sat_out(history: Sequence[Operation], limit_ns: int, final_ns: int) -> list[str]:
+    """Return the words for each wait of the recovery timeout `limit_ns`, and for each last
+    operation that has failed after its whole timeout `final_ns`.
+    """
+    return [*dict.fromkeys(_waits(history, limit_ns, final_ns))]
+
+
+def _waits(history: Sequence[Operation], limit_ns: int, final_ns: int) -> Iterator[str]:
+    recovery = f"the recovery timeout of {limit_ns / _SECOND_NS:.0f} s"
+    began_ns: dict[int, int] = {}
+    failing_since_ns: dict[tuple[str, str], int] = {}
+    is_ending = False
+    for one in history:
+        is_ending = one.f == CATCH_UP or (is_ending and one.process != NEMESIS)
+        # The nemesis has the same type for the beginning and the end of a fault.
+        if (since_ns := began_ns.pop(one.process, None)) is None:
+            began_ns[one.process] = one.time_ns
+        elif one.f in AWAITED:
+            if one.time_ns - since_ns >= limit_ns:
+                yield f"{recovery} for {AWAITED[one.f]}"
+        elif not is_ending or one.type == "ok":
+            failing_since_ns.pop((one.node, one.f), None)
+        else:
+            what = f"{plain_name(one.f)} at a node that only answered {one.error_code or 'errors'}"
+            if one.time_ns - since_ns >= final_ns:
+                yield f"final_timeout_s ({final_ns / _SECOND_NS:.0f} s) for {plain_name(one.f)}"
+            elif one.time_ns - failing_since_ns.setdefault((one.node, one.f), since_ns) >= limit_ns:
+                yield f"{recovery} for {what}"
