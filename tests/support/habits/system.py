@@ -88,7 +88,7 @@ class Habits(RaftStore):
     def prepare(self, node):
         own = node.folder / "own"
         if self.has("RewrittenConfig") or self.has("SecondDisk") or self.user:
-            own.mkdir()
+            own.mkdir(exist_ok=True)
         if self.has("RewrittenConfig"):
             node.write("own/node.conf", "0\n")
         if self.user:
