@@ -73,14 +73,21 @@ class SymbolicLinks(Files):
         if name != "snapshot":
             super().replace(name, records)
             return
-        target = f"state-{records[0]['index']}"
-        super().replace(target, records)
+        target = self.store_snapshot(records)
         link = Path("snapshot.new")
         link.unlink(missing_ok=True)
         link.symlink_to(target)
         link.rename(name)
         sync_path(".")
-        for older in set(Path().glob("state-*")) - {Path(target)}:
+        self.remove_older(target)
+
+    def store_snapshot(self, records):
+        target = f"state-{records[0]['index']}"
+        self.replace(target, records)
+        return Path(target)
+
+    def remove_older(self, target):
+        for older in set(Path().glob("state-*")) - {target}:
             older.unlink()
 
 

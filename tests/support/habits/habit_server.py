@@ -7,6 +7,7 @@ import sys
 
 import bad_habits
 import file_habits
+import library_habits
 import real_defects
 import replica
 import serving_habits
@@ -16,12 +17,13 @@ from server import Server, run
 
 def combined(base, classes):
     """Return a subclass of `base` with each of `classes` that is one; the first is outermost."""
-    own = [one for one in classes if issubclass(one, base) and one is not base]
+    inherited = {parent for one in classes for parent in one.__mro__[1:]}
+    own = [one for one in classes if issubclass(one, base) and one not in {base, *inherited}]
     return type(base.__name__, (*own, base), {})
 
 
 known = {}
-for module in (serving_habits, file_habits, side_habits, bad_habits, real_defects):
+for module in (serving_habits, file_habits, side_habits, library_habits, bad_habits, real_defects):
     known |= vars(module)
 chosen = [known[name] for name in sys.argv[-1].split("+")]
 replica.Folder = combined(file_habits.Files, chosen)
