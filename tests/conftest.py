@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import gc
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -55,6 +56,7 @@ os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "4")
 gc.set_threshold(20_000)  # as the command line does
 
 REQUIRE_ALL = os.environ.get("REPRISE_REQUIRE") == "all"
+_WAITED_OUT = re.compile(r'"waited_out":\s*\{\s*"([^"]+)')
 
 
 def _program(name: str) -> Callable[[], str | None]:
@@ -164,6 +166,23 @@ def _no_files_in_the_catalogues() -> Iterator[None]:
             for name in filter(extensions.is_file, list(table)):
                 del table[name]
         extensions._FILES.clear()
+
+
+@pytest.fixture(autouse=True)
+def _no_pass_waits_out_a_timeout(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Fail a test of real processes whose stored runs have passed only after such a wait."""
+    is_judged = request.node.get_closest_marker("real") and "tmp_path" in request.fixturenames
+    folder = request.getfixturevalue("tmp_path") if is_judged else None
+    yield
+    if folder and not request.node.get_closest_marker("waits_out"):
+        # No deeper, since the disks of the nodes may still be mounted.
+        files = [one for depth in range(5) for one in folder.glob("*/" * depth + "results.json")]
+        waits = [found for one in files for found in _WAITED_OUT.findall(_text_of(one))]
+        assert not waits
+
+
+def _text_of(file: Path) -> str:
+    return file.read_text(errors="replace") if file.is_file() else ""
 
 
 def pytest_collection_finish() -> None:

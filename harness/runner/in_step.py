@@ -22,6 +22,8 @@ _PAUSES: Final = (2, 4, 2, 4)
 """The pause after each write, as a multiple of the time in which the nodes have followed it. A node
 that catches up at a pace of its own cannot be in step with both lengths.
 """
+_LAST_PAUSE_NS: Final = 3 * SECOND_NS
+"""Longer than a usual heartbeat: a leader may send a few entries with each, and with each write."""
 
 Held = Mapping[str, Any]
 
@@ -60,13 +62,16 @@ class InStep:
             await self._world.sleep(2 * _POLL_NS)  # one write may take a node several steps
             held = await self._held()
             await self._world.sleep(pause * (self._world.now_ns() - began_ns))
-            now = await self._held()
-            is_at_rest = now.keys() == held.keys() and not _changed(held, now)
             # Some nodes learn only from the next write what is committed.
             is_behind = any(_is_same(one, old) for one in held.values() for old in earlier)
-            if is_behind or not is_at_rest:
+            if is_behind or not await self._is_at_rest(held):
                 return False
-        return _differ(held)
+        await self._world.sleep(_LAST_PAUSE_NS)
+        return _differ(held) and await self._is_at_rest(held)
+
+    async def _is_at_rest(self, before: Held) -> bool:
+        now = await self._held()
+        return now.keys() == before.keys() and not _changed(before, now)
 
     async def _all_change(self, before: Held) -> bool:
         end_ns = self._world.now_ns() + _FOLLOW_NS

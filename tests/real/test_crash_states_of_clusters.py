@@ -22,6 +22,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
 DEFECTIVE = str(ROOT / "benchmarks/raft_store/system.py")
+HABITS = str(ROOT / "tests/support/habits/system.py")
 EXPLORE = ["explore", "--system", DEFECTIVE, "--phase", "life"]
 
 
@@ -31,7 +32,7 @@ def command(*words, **how):
 
 
 def states_of(
-    stage, store, *, system=DEFECTIVE, workload="append", loss="kill", accept=(), **options
+    stage, store, *, system=DEFECTIVE, workload="append", loss="kill", accept=(), aim=(), **options
 ):
     """Record a life with little more than this stage, and try the states of that."""
     subject = subject_of(system)
@@ -39,7 +40,7 @@ def states_of(
     given = Scenario(workload=workload, system=system, world="local", options=options, **size)
     life = subject.searching.lives(given, [workload]).scenario(0, seed=1)
     faults = [one for one in life.faults if one.value["stage"] in (UNDER_LOAD, CRASH_OF_ALL, stage)]
-    drawn = replace(life.drawn, states=StateAim(stage=stage, loss=loss))
+    drawn = replace(life.drawn, states=StateAim(stage=stage, loss=loss, **dict(aim)))
     scenario = dump_scenario(replace(life, faults=faults, drawn=drawn, accept=[*accept]))
     return reprise.run(scenario=scenario, store=store)
 
@@ -243,13 +244,71 @@ def test_a_reproducer_whose_states_all_have_an_accepted_cause_is_no_evidence(tmp
 
 
 @pytest.mark.long("proofs")
-def test_states_that_wait_for_a_wrong_replica_at_the_end_keep_a_search_from_passing(tmp_path):
-    """Their recovery timeout is longer than the budget."""
+def test_states_that_wait_for_a_wrong_replica_keep_a_search_from_passing_but_not_from_going_on(
+    tmp_path,
+):
+    """Their recovery timeout is longer than the budget, and the store promises no single log."""
+    words = ["explore", "--system", subclass(tmp_path, "one_log = False"), "--phase", "life"]
     options = ["-o", "defect=mark_before_snapshot", "-o", "recovery_timeout_s=300"]
 
-    done = command(*EXPLORE, "--budget", "100s", *options, "--store", tmp_path, "--json")
+    done = command(*words, "--budget", "100s", *options, "--store", tmp_path / "store", "--json")
 
     found = json.loads(done.stdout.splitlines()[-1])
-    assert done.returncode in (1, 2), done.stdout + done.stderr
+    assert done.returncode == 2, done.stdout + done.stderr
     assert found["crash_state"]
     assert Path(found["run"], "nodes/n1/node.log").exists()
+    assert found["crash_states"]["cut_off"] > 4
+
+
+@pytest.mark.long("bugs")
+def test_a_replica_with_wrong_data_does_not_wait_for_a_generous_timeout(tmp_path):
+    """That is longer than a test may take."""
+    how = {"defect": "mark_before_snapshot", "snapshot_every": 10_000, "recovery_timeout_s": 3000}
+
+    result = states_of("maintenance snapshot", tmp_path, **how)
+
+    assert result.data["checkers"]["nodes"]["valid"] is False
+    assert "applies a new write" in result.findings[0]["circumstances"]
+
+
+@pytest.mark.long("bugs")
+def test_a_recovery_that_damages_the_disk_shows_only_in_a_second_life(tmp_path):
+    """The first start has loaded the snapshot that it then removes."""
+    how = {"system": HABITS, "habit": "CleansUpTooMuch", "snapshot_every": 50}
+
+    once = states_of(UNDER_LOAD, tmp_path, **how)
+    twice = states_of(UNDER_LOAD, tmp_path, aim={"second_life": True}, **how)
+
+    assert (once.valid, twice.data["crash_state"]["second_life"]) == (True, True)
+    assert "the snapshot is gone" in twice.causes[0]
+    assert "1 of 1 repeats failed again" in command("replay", twice.folder, "--times", 1).stdout
+
+
+@pytest.mark.long("bugs")
+def test_a_store_that_dies_of_zeros_fails_at_a_partial_loss(tmp_path):
+    """A loss of all that is unsynced leaves none."""
+    how = {"system": HABITS, "habit": "DiesOfZeros", "snapshot_every": 10_000}
+
+    result = states_of(UNDER_LOAD, tmp_path, loss="partial loss", **how)
+
+    assert "the log has zeros" in result.causes[0]
+    assert result.data["crash_state"]["loss"] == "partial loss"
+
+
+@pytest.mark.long("variants")
+def test_a_second_life_whose_maintenance_works_at_no_node_proves_nothing(tmp_path):
+    """The recording of this stage has no maintenance."""
+    system = subclass(
+        tmp_path,
+        "maintenance = ('snapshot',)",
+        "def client(self, node):",
+        "    client = super().client(node)",
+        "    client.snapshot = lambda: 1 / 0",
+        "    return client",
+    )
+    how = {"system": system, "aim": {"second_life": True}, "snapshot_every": 10_000}
+
+    result = states_of(UNDER_LOAD, tmp_path / "store", **how)
+
+    assert result.valid == "unknown"
+    assert "snapshot worked at no node" in result.findings[0]["what"]

@@ -1,6 +1,7 @@
 """Which crash states a made-up life has, in which order, and what their outcomes mean."""
 
 import pickle
+from itertools import groupby
 from math import inf
 
 import msgspec
@@ -26,7 +27,7 @@ from commands.campaign.seeds.life_plan import plan_lives
 from commands.campaign.seeds.seed_plan import listed_faults
 from commands.campaign.systems.lives import aimed_run, resumed_run
 from commands.campaign.systems.lives.life import Life, Stage
-from commands.campaign.systems.lives.losses import goal_of
+from commands.campaign.systems.lives.losses import goal_of, way_and_kind
 from commands.campaign.systems.lives.moments import moments_by_kind
 from commands.campaign.systems.lives.states import Crash, build_states
 from commands.campaign.systems.lives.survey import Survey
@@ -73,9 +74,10 @@ def disk_with(snapshots_ms, *, mapped=False, cut=""):
     return Streamed(recording, b"x", Cut(0, cut))
 
 
-def life_with(*, obstacle="", **of_disks):
+def life_with(*, obstacle="", zeros=True, **of_disks):
     snapshots = {"n1": [220, 520, 820], "n2": [230], "n3": [3520]}
-    scenario, planned = PLAN.scenario(0, seed=1), [stage.name for stage in STAGES]
+    scenario = replace(PLAN.scenario(0, seed=1), zeros=zeros)
+    planned = [stage.name for stage in STAGES]
     return Life(
         scenario=replace(
             scenario, faults=[one for one in scenario.faults if one.value["stage"] in planned]
@@ -105,8 +107,9 @@ def life_with(*, obstacle="", **of_disks):
     )
 
 
-def state_at(at_ms, loss="kill"):
-    return build_states(life_with(), [Crash(at_ms * MS, "n1", UNDER_LOAD, "any", loss)])[0]
+def state_at(at_ms, loss="kill", **more):
+    crash = Crash(at_ms * MS, "n1", UNDER_LOAD, "any", loss, **more)
+    return build_states(life_with(), [crash])[0]
 
 
 def ended(order, valid=True, *causes, is_accepted=False):  # noqa: FBT002 - as in a record
@@ -132,7 +135,7 @@ def survey_of(life, *, power=True):
 
 
 @pytest.mark.parametrize(
-    ("loss", "sizes"), [("kill", [4, 4, 4]), ("power loss", [3, 3, 3]), ("partial loss", [3, 4, 4])]
+    ("loss", "sizes"), [("kill", [4, 4, 4]), ("power loss", [3, 3, 3]), ("partial loss", [3, 3, 3])]
 )
 def test_disks_and_history_are_cut_at_one_moment(loss, sizes):
     """What was pending then has an unknown outcome."""
@@ -143,6 +146,20 @@ def test_disks_and_history_are_cut_at_one_moment(loss, sizes):
     assert adds == [("invoke", 1), ("ok", 1), ("invoke", 2), ("info", 2)]
     assert state.crash.place == "after write log[3+1] and before fsync log"
     assert bool(state.cluster.nodes["n1"].boot_id) == (loss == "kill")
+
+
+def test_a_partial_loss_hits_one_node_and_leaves_zeros_only_if_it_is_meant_to():
+    """At 222 ms, n1 has not synced a new snapshot."""
+
+    def snapshots(**how):
+        states = [state_at(222, "partial loss", draw=draw, **how) for draw in range(9)]
+        files = [state.cluster.nodes["n1"].disk.files.get("snap220") for state in states]
+        return {
+            b"".join(data for *_, data in one[2].pieces((0, one[2].size))) for one in files if one
+        }
+
+    assert (snapshots(), snapshots(zeros=True)) == ({b""}, {b"\0"})
+    assert state_at(160, "partial loss", zeros=True).crash.operations["n2"].lost == []
 
 
 def test_a_state_knows_who_is_a_member():
@@ -178,6 +195,52 @@ def test_each_kind_is_tried_once_and_equal_states_are_not_repeated():
     assert "partial loss" in {order.state.crash.loss for order in tried(survey)}
 
 
+def ways_of(orders):
+    return [way_and_kind(order.goals[0])[0] for order in orders]
+
+
+@pytest.mark.parametrize("zeros", [True, False])
+def test_kills_and_whole_losses_come_before_partial_losses_and_second_lives(zeros):
+    """Until these were tried too, the search is thin."""
+    survey = survey_of(life_with(zeros=zeros))
+    orders = tried(survey)
+    ways, records = ways_of(orders), [RunRecord(1, True, "", {}, 0.0), *orders.values()]
+    cheap = sum(way in ("kill", "power loss") for way in ways)
+
+    assert {*ways[cheap:]} == {"partial loss", "second life", *["loss with zeros"] * zeros}
+    assert [order.state.crash.second_life for order in orders] == [
+        way == "second life" for way in ways
+    ]
+    first, whole = survey.counts(records[: 1 + cheap]), survey.counts(records)
+    assert (first.kinds_tried, first.kinds_with_second_life) == (first.kinds, 0)
+    assert whole.kinds == whole.kinds_with_partial_loss == whole.kinds_with_second_life
+    assert judge(Goals(wanted=survey.goals), records[:-1], 60.0).thin
+
+
+def test_the_second_recording_comes_before_the_dear_states_of_the_first():
+    """None of these is forgotten, or tried twice."""
+    turns, ways = StateTurns(PLAN, None, OnlyStates(power=False)), []
+    for number in range(9):
+        if turns.next_life(number, number, inf):
+            turns.take_life(life_with(), 20)
+            ways.append("recording")
+        while turns.has_states and (attempt := turns.next_state()):
+            turns.survey.learn(ended(attempt.state))
+            ways += ways_of([attempt.state] if attempt.goals else [])
+
+    assert [way for way, _ in groupby(ways)] == ["recording", "kill", "recording", "second life"]
+    assert ways.count("kill") == ways.count("second life")
+
+
+def test_the_test_of_a_fix_has_second_lives_only_if_one_has_failed():
+    """They take three times as long."""
+    orders = [one for one in tried(survey_of(life_with())) if one.state.crash.kind == INSTALL]
+
+    for failed, ways in [(orders[0], {"kill"}), (orders[-1], {"kill", "second life"})]:
+        aimed = survey_of(replace(life_with(), scenario=failed.scenario), power=False)
+        assert {*ways_of(tried(aimed))} == ways
+
+
 def test_a_system_without_that_promise_gets_no_power_loss():
     """Its states are all kills."""
     survey = Survey(power=False)
@@ -194,7 +257,9 @@ def test_a_state_without_a_verdict_leaves_its_kind_to_the_next_recording():
     survey.take(life_with())
     second = tried(survey)
 
-    assert survey.counts([*first.values()]).unknown == 2
+    assert survey.counts([*first.values()]).unknown == sum(
+        order.state.crash.kind == INSTALL for order in first
+    )
     assert INSTALL in {order.state.crash.kind for order in second}
     assert all(survey.was_tried(goal.name) for goal in survey.goals)
 
@@ -322,7 +387,12 @@ def test_stages_that_a_recording_has_dropped_are_a_gap_until_another_has_them(ev
 @pytest.mark.parametrize(
     ("recorded", "power", "losses", "gap"),
     [
-        ({"mapped": True}, True, {"power loss"}, "no kills: log is written through memory"),
+        (
+            {"mapped": True},
+            True,
+            {"power loss", "partial loss"},
+            "no kills: log is written through memory",
+        ),
         ({"mapped": True}, False, set(), "no crash states: log is written through memory"),
         ({"obstacle": "n1 writes elsewhere"}, True, set(), "no crash states: n1 writes elsewhere"),
     ],
@@ -387,6 +457,7 @@ def test_a_night_begins_with_the_recording_and_the_crashes_that_are_oldest():
     """After a rebuild, those of the build before come first, unless some were never tried."""
     goals = [goal_of(str(kind), "kill") for kind in moments_by_kind(life_with())]
     ages = dict.fromkeys(goals[1:], 1) | {goals[-1]: 9}
+    ages |= {goal.replace("kill", "second life", 1): 1 for goal in goals}
     ages |= {"recording 1": 1, "recording 2": 5, "recording 3": 2}
     turns = StateTurns(PLAN, None, OnlyStates(power=False), ages)
 
@@ -424,10 +495,25 @@ def test_states_get_half_of_a_budget_and_come_before_the_next_recording():
 
 def test_a_short_search_says_that_it_has_no_states_and_keeps_its_list():
     """The recording alone would take its share."""
-    turns = StateTurns(PLAN, 30.0)
+    turns = StateTurns(PLAN, 60.0)
 
     assert (turns.next_life(1, 1, inf), turns.replace_entries) == (None, False)
-    assert turns.counts([]).gaps == ["no crash states: they need --budget 60s or more"]
+    assert turns.counts([]).gaps == ["no crash states: they need --budget 70s or more"]
+
+
+@pytest.mark.parametrize(("budget_s", "begin_s"), [(120.0, 60), (180.0, 20)])
+def test_the_first_minute_belongs_to_the_seeds_unless_the_search_is_long(budget_s, begin_s):
+    """The recording is one of them."""
+    turns = StateTurns(PLAN, budget_s)
+    assert turns.next_life(1, 1, budget_s)
+    turns.spend(20.0, [RECORDING, SEED])
+    turns.take_life(life_with(), 20.0)
+
+    for _ in range(begin_s - 20):
+        assert not turns.has_states
+        turns.spend(1.0, [SEED])
+
+    assert turns.has_states
 
 
 @pytest.mark.parametrize(("most", "is_thin"), [(4, True), (inf, False)])
