@@ -77,6 +77,7 @@ _ATTRIBUTES: Mapping[str, Rule] = {
         lambda value: value in ("", MUST_REFUSE, MUST_CATCH_UP),
         f'"{MUST_REFUSE}" or "{MUST_CATCH_UP}"',
     ),
+    "files_without_data": (_list_of(_is_text), 'a list of patterns, such as ["*-shm"]'),
     "shares_data": (_list_of(lambda one: isinstance(one, str)), "a list of workloads"),
     "keep_variables": (_list_of(lambda one: isinstance(one, str)), "a list of names"),
     "workloads": (_list_of(_is_text), "a list of files"),

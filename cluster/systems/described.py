@@ -37,7 +37,10 @@ from cluster.systems.protocols.server import Server
 from cluster.systems.system import Node, Service, System
 from cluster.systems.weaknesses import OF_ANY_SERVICE
 
-OF_REPLICAS = ("snapshot_received", "on_old_disk", "old_disk_message", "majority_serves")
+OF_REPLICAS = (
+    *("snapshot_received", "on_old_disk", "old_disk_message", "majority_serves"),
+    "files_without_data",
+)
 _MAELSTROM = "maelstrom"
 _FURTHER_PLACEHOLDERS = ("value_bytes", "slow", "rejoined", "member")
 
@@ -88,6 +91,7 @@ class Description(ServiceDescription, frozen=True, kw_only=True):
     on_old_disk: str = ""
     old_disk_message: str = ""
     majority_serves: bool = False
+    files_without_data: list[str] = []
     shares_data: list[str] = []
     keep_variables: list[str] = []
     workloads: list[str] = []

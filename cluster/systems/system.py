@@ -255,6 +255,10 @@ class System(Service):
     """
     old_disk_message: str = ""
     """A regular expression for a line that a node must log when it refuses."""
+    files_without_data: Sequence[str] = ()
+    """Mapped files whose content no start uses, such as ``"lock.mdb"`` or ``"*-shm"``: patterns for
+    a name, or for a path below `Node.data`. A crash state may have an older content of them.
+    """
     shares_data: Sequence[str] = ()
     """Workloads whose methods use the keys or the table of another; a search runs them alone."""
     keep_variables: Sequence[str] = ()

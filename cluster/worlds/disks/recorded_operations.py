@@ -81,7 +81,10 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     data_only: bool = False
     """Whether a sync is an fdatasync."""
     mapped: bool = False
-    """Whether a write went through memory. The order of such writes in a row is not known."""
+    """Whether a write went through memory. The order of such writes in a row is not known.
+
+    Of a truncate on a mounted disk: whether its file may have had such writes that were not seen.
+    """
     error: int = 0
     """The error with which it was made to fail."""
     short: bool = False

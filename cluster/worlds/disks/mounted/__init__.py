@@ -14,6 +14,7 @@ everything that is not yet synced. A power loss restores that, by the rules of
 `backing`          the real files: visible ones, removed ones that may come back, and the rollback
 `volume`           the operations of the file system, without FUSE
 `recorded_volume`  a volume that also writes a `stream`, from which crash states are built
+`writeback`        lets recording disks see writes to mapped files; `held_changes` waits for it
 `operations`       the callbacks for FUSE; `libfuse` loads the library
 `request_loop`     passes the kernel's requests to libfuse
 `held_caller`      keeps a thread in a slow fsync, while others write

@@ -143,8 +143,8 @@ class Control:
                     volume.begin_first_start(Observer(time.monotonic_ns, _is_called_by_hook))
                 case EndFirstStart(is_trusted):
                     volume.end_first_start(is_trusted=is_trusted)
-                case Record(path):
-                    cast("RecordedVolume", volume).record(Path(path).open("wb"))  # noqa: SIM115 - it closes it
+                case Record():
+                    _record(operations, request)
                 case PowerOn():
                     volume.power_on()
                 case Fail(fault):
@@ -181,6 +181,14 @@ class Control:
             os.kill(os.getpid(), signal.SIGTERM)
             self._operations.ended.wait(_RETRY_S)
         threading.Event().wait()
+
+
+def _record(operations: Operations, request: Record) -> None:
+    volume, changes = cast("RecordedVolume", operations.volume), operations.changes
+    if request.pipes:
+        changes.begin(*request.pipes)
+    file = Path(request.path).open("wb")  # noqa: SIM115 - the volume closes it
+    volume.record(file, request.files_without_data, changes.note_page)
 
 
 def _is_called_by_hook() -> bool:

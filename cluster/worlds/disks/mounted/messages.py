@@ -84,6 +84,15 @@ class Record(msgspec.Struct, frozen=True, tag="record"):
     """Stream the files, and all later operations, into the file at `path`."""
 
     path: str
+    pipes: list[str]
+    """The paths of those to and from a `Writeback`, if there is one."""
+    files_without_data: list[str]
+
+
+GOT_PAGE, HOLDS_CHANGE = b"p", b"h"
+"""The news of a disk that records."""
+HOLD_NS = 50_000_000
+"""How long it waits for an answer. The held change may have a lock that the round needs."""
 
 
 class Status(msgspec.Struct, frozen=True, tag="status"):

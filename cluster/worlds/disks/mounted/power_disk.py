@@ -27,6 +27,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 from typing import IO, Literal, Self
@@ -252,9 +253,15 @@ class PowerDisk:
         """Make durable what hooks have written and what is old; if it `is_trusted`, everything."""
         self._request(EndFirstStart(is_trusted))
 
-    def record(self, file: IO[bytes]) -> None:
-        """Stream the disk into `file` until `close`, see `stream`. The file needs no name."""
-        self._request(Record(f"/proc/{os.getpid()}/fd/{file.fileno()}"))
+    def record(
+        self, file: IO[bytes], pipes: Sequence[int] = (), files_without_data: Sequence[str] = ()
+    ) -> None:
+        """Stream the disk into `file` until `close`, see `stream`. The file needs no name.
+
+        The other arguments are those of a `Writeback`.
+        """
+        path, *others = (f"/proc/{os.getpid()}/fd/{one}" for one in (file.fileno(), *pipes))
+        self._request(Record(path, others, list(files_without_data)))
 
     def arm(self, crash: DiskCrash | None) -> int:
         """Hold the program at an operation, see `next_strike`; None: disarm. Return the number of

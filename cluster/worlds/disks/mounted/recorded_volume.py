@@ -9,7 +9,8 @@ from __future__ import annotations
 import os
 import stat
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from fnmatch import fnmatchcase
 from itertools import count
 from typing import IO, Any
 
@@ -42,9 +43,27 @@ class RecordedVolume(Volume):
         self._sync_fields: dict[str, Any] = {}
         self._paths: dict[int, str] = {}
         """By inode; filled when needed, and emptied by each change of a name."""
+        self._cached: set[int] = set()
+        """The inodes of which the kernel may have pages. It drops them at each open."""
+        self._mapped_paths: set[str] = set()
+        """The files that were written through memory before the recording."""
+        self._without_data: Sequence[str] = ()
+        self._note_page: Callable[[], None] = lambda: None
 
-    def record(self, file: IO[bytes]) -> None:
-        """Stream the present files into `file`, which makes them durable, and all that follows."""
+    def record(
+        self,
+        file: IO[bytes],
+        files_without_data: Sequence[str] = (),
+        note_page: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Stream the present files into `file`, which makes them durable, and all that follows.
+
+        A write through memory counts as `mapped`, and is told to `note_page`, unless its file is
+        among the `files_without_data`.
+        """
+        self._without_data, self._note_page = files_without_data, note_page
+        if any(map(self._may_hold_data, self._mapped_paths)):
+            note_page()
         self._stream = StreamWriter(file)
         self._numbers[os.stat(self._backing.files).st_ino] = ROOT
         self._note_attributes("")
@@ -64,12 +83,29 @@ class RecordedVolume(Volume):
         super().next_operation()
         self._flush()
 
+    def open(self, path: str, flags: int) -> int:
+        if self._stream:
+            inode = self.attributes(path).st_ino
+            if all(file.inode != inode for file in self._handles.values()):  # so nothing maps it
+                self._cached.discard(inode)
+        return super().open(path, flags)
+
+    def read(self, handle: int, size: int, offset: int) -> bytes:
+        self._cached.add(self._handle(handle).inode)
+        return super().read(handle, size, offset)
+
     def write(
         self, path: str, handle: int, data: bytes, offset: int, flags: int | None = None
     ) -> int:
         first = len(self._newest)
         written = super().write(path, handle, data, offset, flags)
-        self._complete(first, self._handle(handle), mapped=is_mapped(flags))
+        file, mapped = self._handle(handle), is_mapped(flags) and self._may_hold_data(path)
+        self._cached.add(file.inode)
+        self._complete(first, file, mapped=mapped)
+        if mapped and self._stream:
+            self._note_page()
+        elif mapped:
+            self._mapped_paths.add(path)
         return written
 
     def allocate(self, path: str, handle: int, mode: int, offset: int, length: int) -> None:
@@ -129,6 +165,7 @@ class RecordedVolume(Volume):
 
     def _record_new(self, operation: str, path: str, inode: int, owner: Owner) -> None:
         super()._record_new(operation, path, inode, owner)
+        self._cached.discard(inode)
         if self._stream:
             self._note_new(path, self.attributes(path))
 
@@ -142,7 +179,7 @@ class RecordedVolume(Volume):
         super()._truncate(path, file, size)
         first = len(self._newest)
         self._note("truncate", file.inode, path, offset=size)
-        self._complete(first, file)
+        self._complete(first, file, mapped=file.inode in self._cached)
 
     def _change(
         self, path: str, file: Handle, span: Span, operation: str, data: bytes = b""
@@ -150,6 +187,10 @@ class RecordedVolume(Volume):
         super()._change(path, file, span, operation, data)
         if operation == "write":
             self._note("write", file.inode, path, data, offset=span[0], length=span[1] - span[0])
+
+    def _may_hold_data(self, path: str) -> bool:
+        names = path, path.rpartition("/")[2]
+        return not any(fnmatchcase(name, one) for name in names for one in self._without_data)
 
     def _note_first(self, path: str) -> None:
         found = self.attributes(path)

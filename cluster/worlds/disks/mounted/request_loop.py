@@ -1,4 +1,4 @@
-"""The loop that passes the kernel's requests to libfuse, with two things that its own loop lacks.
+"""The loop that passes the kernel's requests to libfuse, with things that its own loop lacks.
 
 libfuse hides a removed open file in that file's folder. Once the folder is removed too, libfuse
 fails `fstat` and `fchmod` without asking us. So this loop moves each hidden file to the root.
@@ -7,6 +7,8 @@ libfuse gives each name of a file an inode of its own, so the kernel does not kn
 changes the attributes of the old name. This loop tells it.
 
 Both need the numbers of inodes, which only the requests have. Their layout is in ``linux/fuse.h``.
+
+It can also serve requests out of their order, for `held_changes`.
 """
 
 from __future__ import annotations
@@ -20,6 +22,7 @@ from contextlib import ExitStack
 from ctypes import byref, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
 from typing import Any
 
+from cluster.worlds.disks.mounted.held_changes import BEGINNING, HeldChanges
 from cluster.worlds.disks.mounted.libfuse import LIBRARY, fuse_new
 
 _HEADER = struct.Struct("IIQQ16x")
@@ -47,7 +50,8 @@ class _Buffer(ctypes.Structure):
 class RequestLoop:
     """Serves one mount, in the foreground and with one thread."""
 
-    def __init__(self) -> None:
+    def __init__(self, changes: HeldChanges) -> None:
+        self._changes = changes
         self.hidden = b""
         """The name that the present request has given to a removed open file; the callback sets it.
         While `is_moving`, that callback must do nothing.
@@ -79,13 +83,21 @@ class RequestLoop:
             return self._serve()
 
     def _serve(self) -> int:
-        request = _Buffer()
+        request, changes = _Buffer(), self._changes
+        device = LIBRARY.fuse_session_fd(self._session)
         while not LIBRARY.fuse_session_exited(self._session):
+            for held in changes.released(device) if changes.requests else ():
+                content = ctypes.create_string_buffer(held, len(held) + _BEGINNING.size)
+                self._process(_Buffer(len(held), 0, ctypes.addressof(content)))
             length = LIBRARY.fuse_session_receive_buf(self._session, byref(request))
-            if length > 0:
-                self._process(request)
-            elif length != -errno.EINTR:
+            if length == -errno.EINTR:
+                continue
+            if length <= 0:
                 return 7 if length else 0
+            if changes.should_hold(ctypes.string_at(request.mem, BEGINNING.size)):
+                changes.hold(ctypes.string_at(request.mem, length))
+            else:
+                self._process(request)
         return 0
 
     def _process(self, request: _Buffer) -> None:

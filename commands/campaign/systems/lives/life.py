@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
+from functools import cached_property
 from typing import Final
 
 import msgspec
 
 from cluster.ledger import legible
 from cluster.trace import Event, Fault, Repaired, Started, Stopped
+from cluster.worlds.disks.crash_images.complete_times import (
+    complete_times,
+    latest_within,
+    mapped_changes,
+)
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from cluster.worlds.disks.file_kinds import kind_of_path
+from cluster.worlds.disks.mounted.spans import Span
 from cluster.worlds.disks.mounted.stream import Streamed
+from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
 from cluster.worlds.log_times import LogTimes
 from cluster.worlds.system.recorded_world import Setup
 from cluster.worlds.system.resumed_world import Membership
@@ -44,7 +54,7 @@ class Log(msgspec.Struct, frozen=True):
     times: LogTimes
 
 
-class Life(msgspec.Struct, frozen=True, kw_only=True):
+class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """`RecordedWorld` and `Observed` explain most fields."""
 
     scenario: Scenario
@@ -61,6 +71,8 @@ class Life(msgspec.Struct, frozen=True, kw_only=True):
     program: str
     first_start_ns: int
     obstacle: str = ""
+    rounds: list[Span] = []
+    """See `Writeback`."""
     used: Used = Used()
     causes: frozenset[Seen] = frozenset()
     """Those of the run itself."""
@@ -90,9 +102,55 @@ class Life(msgspec.Struct, frozen=True, kw_only=True):
         }
 
     def mapped_file(self) -> str:
-        """Return a file that was written through memory, which its disk has seen only later."""
-        operations = (one for disk in self.disks.values() for one in disk.recording.operations)
-        return next((legible(one.path) for one in operations if one.mapped and one.path), "")
+        """Return a file that was written through memory, if no kill at all can be built for it."""
+        whole = (self.stages[0].begin_ns, self.stages[-1].end_ns) if self.stages else None
+        has_kills = whole is None or latest_within(self._complete_times, whole) is not None
+        return "" if has_kills else self._busiest_mapped_file
+
+    def why_no_kill(self) -> str:
+        """Return the reason, and advice, for a moment without a `kill_time`."""
+        return (
+            f"{self._busiest_mapped_file} is written through memory "
+            "(if it holds no data, name it in files_without_data)"
+        )
+
+    def kill_time(self, node: str, change: int) -> int | None:
+        """Return when to kill all nodes just before the operation `change` of `node`; None if their
+        mapped files are not known then.
+
+        A write through memory was made at some time before its disk saw it. So any time will do
+        that lies between the same two other changes.
+        """
+        operations = self.disks[node].recording.operations
+        wanted_ns = operations[change].at_ns - 1
+        if latest_within(self._complete_times, (wanted_ns, wanted_ns)) is not None:
+            return wanted_ns
+
+        def time_of_next_change(indexes: range, limit_ns: int) -> int:
+            for one in (operations[index] for index in indexes):
+                if one.kind not in (*SYNCS, *UNSEEN) and not (one.mapped and one.kind == "write"):
+                    return one.at_ns
+            return limit_ns
+
+        stage = self.stage_at(wanted_ns)
+        assert stage is not None
+        first_ns = max(time_of_next_change(range(change)[::-1], stage.begin_ns), stage.begin_ns)
+        end_ns = min(
+            time_of_next_change(range(change, len(operations)), stage.end_ns), stage.end_ns
+        )
+        earlier = latest_within(self._complete_times, (first_ns, wanted_ns))
+        later = latest_within(self._complete_times, (wanted_ns, end_ns - 1))
+        return later if earlier is None else earlier
+
+    @cached_property
+    def _complete_times(self) -> list[Span]:
+        return complete_times((disk.recording for disk in self.disks.values()), self.rounds)
+
+    @cached_property
+    def _busiest_mapped_file(self) -> str:
+        changes = (one for disk in self.disks.values() for one in mapped_changes(disk.recording))
+        paths = Counter(one.path for one in changes if one.path)
+        return kind_of_path(legible(paths.most_common(1)[0][0])) if paths else "a removed file"
 
     def last_event(self, node: str, time_ns: int) -> Started | Stopped | None:
         """Return the newest start or end of a process of `node`."""
