@@ -18,6 +18,7 @@ from cluster.worlds.disks.crash_images.image_files import differences, read_imag
 from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.mounted.stream import Streamed, read_stream
+from cluster.worlds.disks.mounted.writeback import Writeback
 from cluster.worlds.disks.written_files import OURS
 from cluster.worlds.system.world import SystemWorld
 
@@ -45,6 +46,7 @@ class RecordedWorld(SystemWorld):
         """Empty until the run is over."""
         self.obstacle = ""
         """Why no true state can be built from these."""
+        self.writeback = Writeback(self.system.files_without_data)
         self._streams: dict[str, IO[bytes]] = {}
         self._first_attributes = _plain_attributes(self.system)
 
@@ -58,11 +60,12 @@ class RecordedWorld(SystemWorld):
     async def up(self) -> None:
         await super().up()
         for node, host in self._hosts.hosts.items():
-            await asyncio.to_thread(host.disk.record, self._streams[node])
+            await asyncio.to_thread(self.writeback.record, host.disk, self._streams[node])
             self.boot_ids[node] = str(host.boot_id)
             self.home = str(host.folder.parent)
             if host.folder == host.log.parent:
                 self.obstacle = "the folders of the nodes cannot get a link in /tmp"
+        self.writeback.begin()
         self._note_setup()
 
     async def launch(self, nodes: Sequence[str], **changes: Any) -> None:
@@ -71,6 +74,7 @@ class RecordedWorld(SystemWorld):
         await super().launch(nodes, **changes)
 
     async def down(self) -> None:
+        await asyncio.to_thread(self.writeback.end)
         has_ended = bool(self.effects.complete)
         for node in self.nodes if has_ended else ():
             if outside := (await self._hosts.hosts[node].written_files()).outside:

@@ -76,6 +76,7 @@ def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes
         program=observed.program,
         first_start_ns=observed.first_start_ns,
         obstacle=world.obstacle,
+        rounds=[(first - began_ns, end - began_ns) for first, end in world.writeback.rounds],
     )
 
 

@@ -82,11 +82,15 @@ def crash_at(life: Life, moment: Moment, kind: str, loss: Loss, draw: int = 0) -
     """Return a crash as late in `moment` as can be, since most was acknowledged by then. A power
     loss comes before one of its syncs, if it has any.
     """
+    if loss == "kill":
+        at_ns = life.kill_time(moment.node, moment.last)
+        assert at_ns is not None
+        return Crash(at_ns, moment.node, moment.stage, kind, loss, draw)
     operations = life.disks[moment.node].recording.operations
     times_ns = [
         operation.at_ns - 1
         for operation in operations[moment.first : moment.last]
-        if loss != "kill" and operation.kind in SYNCS
+        if operation.kind in SYNCS
     ]
     stage = next(stage for stage in life.stages if stage.name == moment.stage)
     times_ns = [time_ns for time_ns in times_ns if time_ns >= stage.begin_ns]
