@@ -9,14 +9,13 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import takewhile
+from itertools import product, takewhile
 from random import Random
 from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.trace import Started, Stopped
-from cluster.worlds.disks.file_kinds import kind_of_path
 from commands.campaign.judge.goals import Ages, Goal, turn_by_age
 from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, RECORDING, REPLACED, RunRecord
 from commands.campaign.systems.lives.life import Life
@@ -173,9 +172,8 @@ class Survey:
     def _control_of(self, life: Life) -> Crash | None:
         """Note the gaps of `life`, and return its control if it can have states."""
         obstacle = life.obstacle
-        if file := life.mapped_file():
-            # A kill keeps such writes, but the recording has them only from their writeback on.
-            mapped = f"{kind_of_path(file)} is written through memory"
+        if life.mapped_file():
+            mapped = life.why_no_kill()
             self._losses = tuple(loss for loss in self._losses if loss != "kill")
             if self._losses:
                 self._gaps[f"the crash states have no kills: {mapped}"] = None
@@ -197,16 +195,21 @@ class Survey:
         found = moments_by_kind(life, aim.stage if aim else "")
         kinds = {str(kind): moments for kind, moments in found.items()}
 
+        kills = self._kills_among(life, kinds)
+
+        def moments(kind: str, loss: Loss) -> list[Moment]:
+            return (kills if loss == "kill" else kinds)[kind]
+
         def crash(kind: str, loss: Loss, moment: Moment | None = None) -> Crash:
-            moment = moment or draw.choice(kinds[kind])
+            moment = moment or draw.choice(moments(kind, loss))
             return crash_at(life, moment, kind, loss, draw.randrange(1 << 30))
 
-        if aim and aim.kind in kinds and (aim.loss != "kill" or "kill" in self._losses):
+        if aim and aim.kind in kinds and moments(aim.kind, aim.loss):
             yield from (crash(aim.kind, aim.loss) for _ in range(_AIMED_MOMENTS))
         firsts, self.newest = [], []
         for rank, kind in enumerate(kinds, 1):
-            moment = draw.choice(in_first_stage(life, kinds[kind]))
-            for loss in self._losses:
+            moment = draw.choice(in_first_stage(life, kills[kind] or kinds[kind]))
+            for loss in (loss for loss in self._losses if moments(kind, loss)):
                 self.newest.append(name := goal_of(kind, loss))
                 goal = self._goals.setdefault(name, Goal(name, CRASH_STATE))
                 is_due = not goal.is_in(self.covered) and (repeats or name not in self._earlier)
@@ -220,7 +223,18 @@ class Survey:
         if aim and aim.loss == "partial loss":  # a fix may have changed the kind that has failed
             yield from (crash(kind, aim.loss) for kind in kinds)
         for _ in range(_FURTHER_ROUNDS if goes_further else 0):
-            yield from (crash(kind, loss) for kind in kinds for loss in (*partial, *self._losses))
+            further = product(kinds, (*partial, *self._losses))
+            yield from (crash(kind, loss) for kind, loss in further if moments(kind, loss))
+
+    def _kills_among(self, life: Life, kinds: dict[str, list[Moment]]) -> dict[str, list[Moment]]:
+        """Return the moments at which a kill can be built, and note a gap if a kind has none."""
+        kills = {
+            kind: [one for one in moments if life.kill_time(one.node, one.last) is not None]
+            for kind, moments in kinds.items()
+        }
+        if "kill" in self._losses and not all(kills.values()):
+            self._gaps[f"some kinds of crash state have no kill: {life.why_no_kill()}"] = None
+        return kills
 
     def _build(self) -> None:
         life = self._life
