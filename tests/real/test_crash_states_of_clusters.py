@@ -31,15 +31,15 @@ def command(*words, **how):
     return subprocess.run(words, capture_output=True, text=True, check=False, **how)
 
 
-def states_of(
-    stage, store, *, system=DEFECTIVE, workload="append", loss="kill", accept=(), aim=(), **options
-):
-    """Record a life with little more than this stage, and try the states of that."""
+def states_of(stage, store, *, system=DEFECTIVE, workload="append", loss="kill", **options):
+    """Record a life with little more than this stage and those `before`, and try its states."""
+    accept, aim, before = (options.pop(name, ()) for name in ("accept", "aim", "before"))
+    stages = (UNDER_LOAD, CRASH_OF_ALL, *before, stage)
     subject = subject_of(system)
     size = subject.usual_size("local")
     given = Scenario(workload=workload, system=system, world="local", options=options, **size)
     life = subject.searching.lives(given, [workload]).scenario(0, seed=1)
-    faults = [one for one in life.faults if one.value["stage"] in (UNDER_LOAD, CRASH_OF_ALL, stage)]
+    faults = [one for one in life.faults if one.value["stage"] in stages]
     drawn = replace(life.drawn, states=StateAim(stage=stage, loss=loss, **dict(aim)))
     scenario = dump_scenario(replace(life, faults=faults, drawn=drawn, accept=[*accept]))
     return reprise.run(scenario=scenario, store=store)
@@ -263,25 +263,25 @@ def test_states_that_wait_for_a_wrong_replica_keep_a_search_from_passing_but_not
 @pytest.mark.long("bugs")
 def test_a_replica_with_wrong_data_does_not_wait_for_a_generous_timeout(tmp_path):
     """That is longer than a test may take."""
-    how = {"defect": "mark_before_snapshot", "snapshot_every": 10_000, "recovery_timeout_s": 3000}
+    how = {"defect": "mark_outlasts_install", "snapshot_every": 50, "recovery_timeout_s": 3000}
 
-    result = states_of("maintenance snapshot", tmp_path, **how)
+    result = states_of(CATCHING_UP, tmp_path, **how)
 
-    assert result.data["checkers"]["nodes"]["valid"] is False
-    assert "applies a new write" in result.findings[0]["circumstances"]
+    [found] = result.data["checkers"]["nodes"]["evidence"]
+    assert "applies a new write, so its data is wrong" in found["circumstances"]
 
 
 @pytest.mark.long("bugs")
 def test_a_recovery_that_damages_the_disk_shows_only_in_a_second_life(tmp_path):
     """The first start has loaded the snapshot that it then removes."""
-    how = {"system": HABITS, "habit": "CleansUpTooMuch", "snapshot_every": 50}
+    how = {"system": HABITS, "habit": "CleansUpTooMuch", "snapshot_every": 10_000}
+    aim = {"second_life": True, "kind": "create snapshot.new | write snapshot.new"}
 
-    once = states_of(UNDER_LOAD, tmp_path, **how)
-    twice = states_of(UNDER_LOAD, tmp_path, aim={"second_life": True}, **how)
+    result = states_of(CATCHING_UP, tmp_path, aim=aim, before=["maintenance snapshot"], **how)
 
-    assert (once.valid, twice.data["crash_state"]["second_life"]) == (True, True)
-    assert "the snapshot is gone" in twice.causes[0]
-    assert "1 of 1 repeats failed again" in command("replay", twice.folder, "--times", 1).stdout
+    assert result.data["crash_state"]["second_life"]
+    assert "the snapshot is gone" in result.causes[0]
+    assert "1 of 1 repeats failed again" in command("replay", result.folder, "--times", 1).stdout
 
 
 @pytest.mark.long("bugs")

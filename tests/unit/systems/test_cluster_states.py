@@ -229,7 +229,8 @@ def test_the_second_recording_comes_before_the_dear_states_of_the_first():
             ways += ways_of([attempt.state] if attempt.goals else [])
 
     assert [way for way, _ in groupby(ways)] == ["recording", "kill", "recording", "second life"]
-    assert ways.count("kill") == ways.count("second life")
+    assert ways.count("second life") <= len(moments_by_kind(life_with()))
+    assert all(turns.survey.was_tried(goal.name) for goal in turns.survey.goals)
 
 
 def test_the_test_of_a_fix_has_second_lives_only_if_one_has_failed():

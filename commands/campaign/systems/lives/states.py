@@ -93,16 +93,16 @@ def crash_at(life: Life, moment: Moment, kind: str, way: Way, draw: int = 0) -> 
     """Return a crash as late in `moment` as can be, since most was acknowledged by then. A power
     loss comes before one of its syncs, if it has any.
     """
-    operations = life.disks[moment.node].recording.operations
-    times_ns = [
-        operation.at_ns - 1
-        for operation in operations[moment.first : moment.last]
-        if way.loss != "kill" and operation.kind in SYNCS
-    ]
     stage = next(stage for stage in life.stages if stage.name == moment.stage)
-    times_ns = [time_ns for time_ns in times_ns if time_ns >= stage.begin_ns]
+    operations = life.disks[moment.node].recording.operations
+    syncs = [one for one in operations[moment.first : moment.last] if one.kind in SYNCS]
+    times_ns = [one.at_ns - 1 for one in syncs if one.at_ns > stage.begin_ns]
     times_ns = times_ns or [operations[moment.last].at_ns - 1]
-    crash = Crash(times_ns[draw % len(times_ns)], moment.node, moment.stage, kind, way.loss, draw)
+    at_ns: int | None = times_ns[draw % len(times_ns)]
+    if way.loss == "kill":
+        at_ns = life.kill_time(moment.node, moment.last)
+    assert at_ns is not None
+    crash = Crash(at_ns, moment.node, moment.stage, kind, way.loss, draw)
     return crash._replace(zeros=way == ZEROS, second_life=way.name == SECOND_LIFE)
 
 
@@ -172,11 +172,11 @@ def _losses(disks: Mapping[str, ReplayedDisk], crash: Crash) -> dict[str, CrashS
 
 
 def _partial_losses(disk: ReplayedDisk, crash: Crash) -> list[CrashState]:
-    """Return those with zeros; or else the torn writes, if there are any, or the other ones."""
+    """Return those with zeros, the most first; or else the torn writes, or else the other ones."""
     points, unsynced = [disk.point], {*disk.unsynced()}
     states = [state for _, state in (*partial_losses(disk, points), *further_states(disk, points))]
     if crash.zeros:
-        return [state for state in states if state.zeroed]
+        return sorted((one for one in states if one.zeroed), key=lambda one: -len(one.zeroed))
     states = [state for state in states if state.lost and not state.zeroed]
     return [one for one in states if one.part] or [one for one in states if {*one.lost} < unsynced]
 

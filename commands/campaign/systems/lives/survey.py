@@ -11,15 +11,14 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 from math import inf
-from random import Random
 from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.trace import Started, Stopped
-from cluster.worlds.disks.file_kinds import kind_of_path
 from commands.campaign.judge.goals import Ages, Goal, turn_by_age
 from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, RECORDING, REPLACED, RunRecord
+from commands.campaign.systems.lives.crash_choice import CrashChoice
 from commands.campaign.systems.lives.life import Life
 from commands.campaign.systems.lives.losses import (
     FURTHER_LIFE,
@@ -33,9 +32,8 @@ from commands.campaign.systems.lives.losses import (
     way_and_kind,
     ways_for,
 )
-from commands.campaign.systems.lives.moments import Moment, in_first_stage, moments_by_kind
 from commands.campaign.systems.lives.state_queue import NEW_AND_CHEAP, Planned, StateQueue, Turn
-from commands.campaign.systems.lives.states import Crash, StateOrder, crash_at
+from commands.campaign.systems.lives.states import Crash, StateOrder
 from harness.records.cluster_states import ClusterCrash, StateCounts
 from harness.scenario import Scenario, StateAim
 from nemesis.episodes.life import CRASH_OF_ALL, STAGE
@@ -161,7 +159,6 @@ class Survey:
 
         cheap = (KILL, POWER_LOSS)
         losses = Counter(way_and_kind(goal)[0] for one in ended for goal in one.goals[:1])
-        loss_of = {way.name: way.loss for way in self._ways}
         outcomes = Counter(one.outcome for one in ended)
         accepted = sum(bool(one.accepted_causes) and one.outcome != "failed" for one in ended)
         return StateCounts(
@@ -172,7 +169,7 @@ class Survey:
             kinds_with_partial_loss=len(tried(PARTIAL_LOSS, ZEROS)) if self._has_power else None,
             kinds_with_second_life=len(tried(FURTHER_LIFE)),
             states=len(ended),
-            power_losses=sum(losses[way] for way in loss_of if loss_of[way] != "kill"),
+            power_losses=sum(losses[way.name] for way in self._ways if way.loss != "kill"),
             losses=dict(losses),
             failed=outcomes["failed"],
             accepted=accepted,
@@ -193,16 +190,9 @@ class Survey:
 
     def _control_of(self, life: Life) -> Crash | None:
         """Note the gaps of `life`, and return its control if it can have states."""
-        obstacle, file = life.obstacle, life.mapped_file()
-        has_kills = KILL in self._ways and not file
-        self._ways = ways_for(kills=has_kills, power=self._has_power, zeros=life.scenario.zeros)
-        if file:
-            # A kill keeps such writes, but the recording has them only from their writeback on.
-            mapped = f"{kind_of_path(file)} is written through memory"
-            if self._ways:
-                self._gaps[f"the crash states have no kills: {mapped}"] = None
-            else:
-                obstacle = obstacle or mapped
+        obstacle = life.obstacle
+        if life.mapped_file() and not self._has_power:
+            obstacle = obstacle or life.why_no_kill()
         stage = next((stage for stage in life.stages if stage.name == CRASH_OF_ALL), None)
         if obstacle or stage is None:
             reason = life.dropped_stages().get(CRASH_OF_ALL, "it was not planned")
@@ -215,33 +205,30 @@ class Survey:
         return Crash(at_ns, next(iter(life.disks)), stage.name, CONTROL, "kill")
 
     def _plan(self, life: Life, *, repeats: bool, goes_further: bool) -> Iterator[Planned]:
-        aim, draw = life.scenario.drawn.states, Random(life.scenario.seed)  # noqa: S311 - it must repeat
-        found = moments_by_kind(life, aim.stage if aim else "")
-        kinds = {str(kind): moments for kind, moments in found.items()}
-        aimed = [way for way in self._ways if aim and is_aimed_at(way, aim)]
-        ways = [way for way in self._ways if not (aim and way.is_dear) or way in aimed]
+        aim = life.scenario.drawn.states
+        choice = CrashChoice(life, aim.stage if aim else "", power=self._has_power)
+        if choice.lacks_kills:
+            some = "some kinds of crash state have no kill"
+            lack = "the crash states have no kills" if life.mapped_file() else some
+            self._gaps[f"{lack}: {life.why_no_kill()}"] = None
         queued = {one.goal for queue in self._queues for one in queue.planned}
-
-        def planned(turn: Turn, kind: str, way: Way, moment: Moment | None = None) -> Planned:
-            moment = moment or draw.choice(kinds[kind])
-            crash = crash_at(life, moment, kind, way, draw.randrange(1 << 30))
-            return Planned(turn, goal_of(kind, way.name), crash)
-
-        if aim and aim.kind in kinds:
-            for way in aimed * _AIMED_MOMENTS:
-                yield planned(NEW_AND_CHEAP, aim.kind, way)
-        self.newest = []
-        for rank, kind in enumerate(kinds, 1):
-            moment = draw.choice(in_first_stage(life, kinds[kind]))
-            for way in ways:
-                self.newest.append(name := goal_of(kind, way.name))
+        self.newest, further = [], []
+        for rank, kind in enumerate(choice.kinds, 1):
+            for way in choice.ways(kind):
+                name, is_aimed = goal_of(kind, way.name), aim and is_aimed_at(way, aim)
+                if aim and way.is_dear and not is_aimed:
+                    continue
+                self.newest.append(name)
+                further.append((name, kind, way))
+                for _ in range(_AIMED_MOMENTS if aim and is_aimed and kind == aim.kind else 0):
+                    yield Planned(NEW_AND_CHEAP, name, choice.any(kind, way))
                 goal = self._goals.setdefault(name, self._goal(name))
                 is_due = not goal.is_in(self.covered) and (repeats or name not in self._earlier)
                 if is_due and not (self._under_way[name] or name in queued):
                     turn = Turn(turn_by_age(name, self._earlier), way.is_dear, way.slower * rank)
-                    yield planned(turn, kind, way, moment)
-        for _ in range(_FURTHER_ROUNDS if goes_further else 0):
-            yield from (planned(Turn(inf), kind, way) for kind in kinds for way in ways)
+                    yield Planned(turn, name, choice.first(kind, way))
+        for name, kind, way in further * (_FURTHER_ROUNDS if goes_further else 0):
+            yield Planned(Turn(inf), name, choice.any(kind, way))
 
     def _order_from(self, queue: StateQueue) -> StateOrder | None:
         """Take the next state of `queue`; None if that has given an equal one before."""
