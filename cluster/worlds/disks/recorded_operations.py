@@ -78,6 +78,8 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     data_at: int = HOLE
     """Where the bytes of a write or an output are in `Recording.data`."""
     mode: int = 0
+    owner: tuple[int, int] | None = None
+    """The user and the group that it gives to `file`; None: unknown, or none."""
     data_only: bool = False
     """Whether a sync is an fdatasync."""
     mapped: bool = False

@@ -25,9 +25,9 @@ def opened_disk(recording: Recording, *, ext4: bool, zeros: bool = True) -> Iter
 
 
 def write_image(image: Image, folder: str) -> None:
-    """Fill the empty `folder` with `image`."""
+    """Fill `folder`, which has none of its files and links, with `image`."""
     for path in image.folders:
-        os.mkdir(f"{folder}/{path}", 0o700)
+        os.makedirs(f"{folder}/{path}", 0o700, exist_ok=True)
     for path, target in image.links.items():
         os.symlink(target, f"{folder}/{path}")
     first_names: dict[int, str] = {}
@@ -46,6 +46,10 @@ def write_image(image: Image, folder: str) -> None:
             os.fchmod(file, mode)
         finally:
             os.close(file)
+    for path in ("", *image.folders, *image.links, *image.files):
+        if path in image.owners:
+            with suppress(OSError):  # without root all files are ours
+                os.lchown(f"{folder}/{path}", *image.owners[path])
     for path, time_ns in image.modified_ns.items():
         with suppress(FileNotFoundError):  # the name has survived a power loss, but not its file
             os.utime(f"{folder}/{path}", ns=(time_ns, time_ns), follow_symlinks=False)
@@ -54,18 +58,20 @@ def write_image(image: Image, folder: str) -> None:
     os.chmod(folder, image.mode)
 
 
-def read_image(folder: str, without: Collection[str] = ()) -> Image:
-    """Return what `folder` holds, except for its entries `without`."""
+def read_image(folder: str, *, only: Collection[str] | None = None) -> Image:
+    """Return what `folder` holds, or `only` these paths in it."""
     image = Image(mode=stat.S_IMODE(os.stat(folder).st_mode))
-    paths = sorted({*os.listdir(folder)} - {*without})
+    paths = sorted(os.listdir(folder) if only is None else only)
     for path in paths:
         real = f"{folder}/{path}"
         with suppress(FileNotFoundError):  # a running program may remove it
             found = os.lstat(real)
             mode = stat.S_IMODE(found.st_mode)
+            image.owners[path] = found.st_uid, found.st_gid
             if stat.S_ISDIR(found.st_mode):
                 image.folders[path] = mode
-                paths.extend(f"{path}/{name}" for name in sorted(os.listdir(real)))
+                if only is None:
+                    paths.extend(f"{path}/{name}" for name in sorted(os.listdir(real)))
             elif stat.S_ISLNK(found.st_mode):
                 image.links[path] = os.readlink(real)
             elif stat.S_ISREG(found.st_mode):

@@ -65,6 +65,8 @@ class Image(msgspec.Struct):
     """The operations that are lost, wholly or in part."""
     modified_ns: dict[str, int] = {}
     """The modification times, as far as the recording has them."""
+    owners: dict[str, tuple[int, int]] = {}
+    """The same for users and groups; ``""`` is the folder itself."""
 
     def copy(self) -> Image:
         """Return an image that stays as it is when its disk goes on."""
@@ -99,9 +101,13 @@ def image_of(disk: ReplayedDisk, state: CrashState) -> Image:
             if (left := _Loss(disk, state, cut, image).content(file, records, dropped, lost))
         }
         folders = folders | _folders_left(disk, lost, cut, image)
+    if ROOT in disk.owners:
+        image.owners[""] = disk.owners[ROOT]
     waiting = [("", ROOT)]
     for prefix, folder in waiting:
         for name, file in sorted(folders[folder].items()):
+            if file in disk.owners:
+                image.owners[prefix + name] = disk.owners[file]
             if file in disk.modified_ns:
                 image.modified_ns[prefix + name] = disk.modified_ns[file]
             if file in contents:

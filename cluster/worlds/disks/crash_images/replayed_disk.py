@@ -75,6 +75,7 @@ class ReplayedDisk:
         self.targets: dict[int, str] = {}
         """Where symbolic links lead."""
         self.modes: dict[int, int] = {}
+        self.owners: dict[int, tuple[int, int]] = {}
         self.modified_ns: dict[int, int] = {}
         self.flushes: dict[int, list[int]] = {}
         """File -> the operations at which ext4 has begun to store it by itself."""
@@ -124,6 +125,8 @@ class ReplayedDisk:
 
     def _apply(self, operation: Operation) -> None:
         kind, file = operation.kind, operation.file
+        if operation.owner:
+            self.owners[file] = operation.owner
         if operation.modified_ns:
             self.modified_ns[file] = operation.modified_ns
         if operation.folder_modified_ns:

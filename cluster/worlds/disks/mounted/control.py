@@ -143,6 +143,8 @@ class Control:
                     volume.begin_first_start(Observer(time.monotonic_ns, _is_called_by_hook))
                 case EndFirstStart(is_trusted):
                     volume.end_first_start(is_trusted=is_trusted)
+                case Record(""):
+                    cast("RecordedVolume", volume).end_recording()
                 case Record(path):
                     cast("RecordedVolume", volume).record(Path(path).open("wb"))  # noqa: SIM115 - it closes it
                 case PowerOn():

@@ -81,7 +81,7 @@ class EndFirstStart(msgspec.Struct, frozen=True, tag="end_first_start"):
 
 
 class Record(msgspec.Struct, frozen=True, tag="record"):
-    """Stream the files, and all later operations, into the file at `path`."""
+    """Stream the files, and all later operations, into the file at `path`; ``""``: stop that."""
 
     path: str
 

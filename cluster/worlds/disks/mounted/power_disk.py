@@ -256,6 +256,10 @@ class PowerDisk:
         """Stream the disk into `file` until `close`, see `stream`. The file needs no name."""
         self._request(Record(f"/proc/{os.getpid()}/fd/{file.fileno()}"))
 
+    def end_recording(self) -> None:
+        """End that stream now."""
+        self._request(Record(""))
+
     def arm(self, crash: DiskCrash | None) -> int:
         """Hold the program at an operation, see `next_strike`; None: disarm. Return the number of
         strikes so far, with one that is not reported yet.

@@ -174,13 +174,14 @@ class RecordedVolume(Volume):
                 path,
                 source=self.read_link(path) if kind == "symlink" else "",
                 mode=stat.S_IMODE(found.st_mode),
+                owner=(found.st_uid, found.st_gid),
                 modified_ns=found.st_mtime_ns,
             )
 
     def _note_attributes(self, path: str) -> None:
         found = self.attributes(path)
-        mode = stat.S_IMODE(found.st_mode)
-        self._note("chmod", found.st_ino, path, mode=mode, modified_ns=found.st_mtime_ns)
+        rights = {"mode": stat.S_IMODE(found.st_mode), "owner": (found.st_uid, found.st_gid)}
+        self._note("chmod", found.st_ino, path, modified_ns=found.st_mtime_ns, **rights)
 
     def _note_name(self, kind: Kind, inode: int, path: str, **fields: Any) -> None:
         folder_ns = self.attributes(path.rpartition("/")[0]).st_mtime_ns
