@@ -104,6 +104,11 @@ OF_A_PROGRAM: Final = (
     "writes. cluster: in a running cluster. rejoin: while it starts again there. life: with all "
     "other nodes, at each kind of moment in a recording of the cluster.",
 )
+@click.option(
+    "--world",
+    type=click.Choice(["local", "docker"]),
+    help="With --phase life: run the nodes as processes (the default), or in containers.",
+)
 @click.option("--power", is_flag=True, help="With --system: also drop what was not fsynced.")
 @click.option(
     "--at",
@@ -150,6 +155,9 @@ def command(
     of_program = {name: how.pop(name) for name in OF_A_PROGRAM}
     given = next((f"--{name.replace('_', '-')}" for name, value in of_program.items() if value), "")
     how["zeros"] = not how.pop("no_zeros")
+    world = how.pop("world")
+    if world and (how["phase"] != "life" or system is None):
+        raise UserMistake("explore: --world needs --system and --phase life")
     if context.invoked_subcommand is not None:
         if not how["zeros"]:
             raise UserMistake(f"explore: write --no-zeros after {context.invoked_subcommand}")
@@ -176,7 +184,7 @@ def command(
     if phase == "life":
         from commands.cli.explore_life import explore_life
 
-        return explore_life(system, dict(option), **how)
+        return explore_life(system, dict(option), world=world or "local", **how)
     if phase in ("start", "load"):
         return explore_one_system(system, dict(option), load=phase == "load", **how)
     return explore_running_cluster(system, dict(option), restart=phase == "rejoin", **how)

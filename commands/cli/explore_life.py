@@ -10,9 +10,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from cluster.systems.compose.deployment import containers_of
 from commands.campaign.run.interrupts import deferring_interrupts
-from commands.campaign.run.isolation import ensure_isolation
-from commands.campaign.run.places import ignore
 from commands.campaign.run.store_check import check_store
 from commands.campaign.run.timestamps import start_time_now
 from commands.campaign.search.choices import FRESH_SEEDS
@@ -20,10 +19,12 @@ from commands.campaign.search.job import run_seeds
 from commands.campaign.search.planner import SearchMode
 from commands.campaign.search.state_turns import OnlyStates
 from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.single_run import isolate
 from commands.campaign.systems.execution import found_system
 from commands.campaign.systems.supported_workloads import Probe
 from commands.cli.exit_codes import exit_for
 from commands.cli.explore_system import explorable_cluster
+from commands.cli.isolation import prepare_worlds
 from commands.cli.output import finish, print_json
 from commands.cli.progress import progress, ticking
 from harness.errors import UserMistake
@@ -35,6 +36,7 @@ def explore_life(
     name: str,
     options: Mapping[str, Any],
     *,
+    world: str,
     power: bool,
     zeros: bool,
     at: str | None,
@@ -45,27 +47,29 @@ def explore_life(
     quiet: bool,
 ) -> int:
     """Record the system `name`, try its states and print the verdict; return the exit code."""
-    explorable_cluster(name, at)
+    kind = explorable_cluster(name, at, with_containers=True)
     subject, start_time = subject_of(name), start_time_now()
     scenario = Scenario(
         workload="",
         system=found_system(name, Path.cwd()),
-        world="local",
+        world=world,
         seed=secrets.randbelow(FRESH_SEEDS),
         zeros=zeros,
         options=subject.with_whole_paths(dict(options), Path.cwd()),
-        **subject.usual_size("local"),
+        **subject.usual_size(world),
     )
     check_store(store)
-    ensure_isolation()
-    probe = Probe(prepare=ignore, store=Store(store), start_time=start_time, until=inf)
+    isolate(scenario)
+    probe = Probe(prepare=prepare_worlds, store=Store(store), start_time=start_time, until=inf)
     workloads = subject.searching.workloads(scenario, probe)
     scenario = replace(scenario, workload=workloads[0])
     subject.check(scenario)
     plan = subject.searching.lives(scenario, workloads)
     if plan is None or plan.obstacle:
         reason = plan.obstacle if plan else "they need one version, and kill among its faults"
-        raise UserMistake(f"{name} has no crash states: {reason}; use --phase cluster")
+        other = "search" if containers_of(kind) else "--phase cluster"
+        raise UserMistake(f"{name} has no crash states: {reason}; use {other}")
+    prepare_worlds(scenario)
     only = OnlyStates(power=power, states_max=crashes_max or inf)
     with (
         progress("trying crash states", 0, quiet=quiet, unit="recording") as bar,

@@ -193,21 +193,21 @@ def explore_running_cluster(
     return exit_for(found.valid, interrupted=searched.interrupted)
 
 
-def explorable_cluster(name: str, at: str | None) -> type[System]:
+def explorable_cluster(name: str, at: str | None, *, with_containers: bool = False) -> type[System]:
     """Return the class of the system `name`. Raises UserMistake if it or ``--at`` does not fit."""
     if at is not None:
         raise UserMistake(
             "--at is for a single node; a run of a cluster is repeated by reprise replay RUN"
         )
-    kind = _explorable(name)
+    kind = _explorable(name, with_containers=with_containers)
     if kind.nodes == 1:
         raise UserMistake(f"{name_of(kind)} is no cluster: use --phase load")
     return kind
 
 
-def _explorable(name: str) -> type[System]:
+def _explorable(name: str, *, with_containers: bool = False) -> type[System]:
     kind = load_system(name, _OTHER_EXPLORERS)
-    if services_of(kind) or containers_of(kind):
+    if services_of(kind) or (containers_of(kind) and not with_containers):
         raise UserMistake(
             f"{name_of(kind)} has services, which explore does not start; "
             "search crashes their nodes at writes and syncs too"

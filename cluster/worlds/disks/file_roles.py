@@ -19,8 +19,11 @@ _FOR_MESSAGES = re.compile(r"(?:access|debug|diagnos|error|server\.log|stdout|st
 _DATA = re.compile(
     r"(?:[./_-](?:aof|rdb|wal|db|sqlite3?|sst|ldb|mdb|ibd|wt|journal)|/(?:pg_)?wal/[^/]+)$"
 )
-_NO_DATA = re.compile(
-    r"(?<![a-z])(?:pid|lock|tmp|temp|scratch|cache|pyc|so|conf|config|cfg|ini|ya?ml|toml|pem"
+_SETTINGS = re.compile(
+    r"(?<![a-z])(?:conf|config|cfg|ini|ya?ml|toml|pem)(?![a-z])[^/]*$", re.IGNORECASE
+)
+_SCRATCH = re.compile(
+    r"(?<![a-z])(?:pid|lock|tmp|temp|scratch|cache|pyc|so"
     r"|status|health|heartbeat|metrics|stats|prof|coverage|dump$"
     r"|access|requests?|debug|errors?|trace|stdout|stderr)(?![a-z])[^/]*$"
     r"|/tmp[^/]*$|/hsperfdata_|/\.?cache/|^\{folder\}/te?mp/",
@@ -49,4 +52,9 @@ def is_named_as_data(path: str) -> bool:
 
 def is_named_as_no_data(path: str) -> bool:
     """Return whether this names what a program can do without, or gets again at its start."""
-    return bool(_NO_DATA.search(path))
+    return is_named_as_scratch(path) or bool(_SETTINGS.search(path))
+
+
+def is_named_as_scratch(path: str) -> bool:
+    """Return whether this names what no later start of a program needs."""
+    return bool(_SCRATCH.search(path))

@@ -25,6 +25,8 @@ from cluster.worlds.disks.file_roles import (
 from cluster.worlds.file_tree import files_below
 
 _OUTPUTS = ("node.log", "assertions.jsonl")
+IN_FOLDER = "{folder}/"
+"""How the names begin of the files in the folder of a node."""
 OURS = (*_OUTPUTS, "data", "disk", "kept", "node.times", "command.txt", "version.txt")
 """What the harness keeps in the folder of a node."""
 _NO_STORAGE = ("/dev/", "/proc/", "/run/", "/sys/")
@@ -53,7 +55,7 @@ class WrittenFiles:
         names = {path: legible(str(path.relative_to(self._disk))) for path in on_disk}
         data = [status for path, status in on_disk.items() if not _is_diagnostic(path, path.name)]
         beside = {
-            status.st_ino: (f"{{folder}}/{path.relative_to(self._folder)}", path, status)
+            status.st_ino: (f"{IN_FOLDER}{path.relative_to(self._folder)}", path, status)
             for path, status in files_below(self._folder, OURS)
         }
         opened = set()

@@ -10,6 +10,7 @@ import filecmp
 import os
 import shutil
 import stat
+import time
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from hashlib import file_digest
@@ -23,9 +24,12 @@ from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_FOLDER, OUTPU
 from cluster.systems.compose.deployment import Container, Mount, hosts_file
 from cluster.systems.compose.host_files import is_stored
 from cluster.worlds.assertion_writes import MOUNTED_FILE
+from cluster.worlds.disks.crash_images.image_files import read_image
+from cluster.worlds.disks.crash_images.losses import Image as DiskImage
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.file_tree import entries_below, files_below
 from cluster.worlds.images.cache import Image
+from cluster.worlds.images.container_changes import Changes
 from cluster.worlds.images.resolver import RESOLV_CONF
 from cluster.worlds.linux.entering import below, without_links
 
@@ -36,6 +40,8 @@ FILLED = ".dockerenv"
 """Programs tell by this file that they are in a container. It is the last that a disk is filled
 with, so what is newer is the node's own.
 """
+_TICK_S = 0.02
+"""The times of files advance at least so often."""
 
 
 class Site(msgspec.Struct, frozen=True):
@@ -64,6 +70,8 @@ class NodeFiles:
         self.container = container = site.containers[node]
         self._node, self._site, self._disk, self._beside = node, site, disk, beside
         self._image = site.images[node]
+        self.changed = f"{beside}/changed"
+        """The folder for what has changed of the image, and is not on the disk."""
         has_output = container.environment.get(OUTPUT_VARIABLE) == OUTPUT_FOLDER
         self._output = f"{beside}/output" if has_output else ""
         self._assertions = assertions
@@ -122,7 +130,7 @@ class NodeFiles:
 
     def _written_beside(self) -> set[tuple[str, bytes]]:
         """Return paths with a hash of their content: a write to mapped memory changes no time."""
-        layer, found = f"{self._beside}/changed", set()
+        layer, found = self.changed, set()
         for path, _ in files_below(layer):
             with suppress(FileNotFoundError, PermissionError):  # the node may be running
                 if path.parent.name != "__pycache__":
@@ -130,6 +138,37 @@ class NodeFiles:
                         content = file_digest(file, "sha256").digest()
                     found.add((str(path).removeprefix(layer), content))
         return found
+
+    def changed_programs(self) -> Changes:
+        """Return what has changed among the installed programs."""
+        removed = []
+        for path, found in entries_below(self.changed):
+            name = os.path.relpath(path, self.changed)
+            if _hides(path, found) and os.path.lexists(f"{self._image.root}/{name}"):
+                removed.append(name)
+        os.makedirs(self.changed, exist_ok=True)
+        return Changes(read_image(self.changed), removed)
+
+    def keep_only(self, given: Mapping[str, int], state: DiskImage) -> None:
+        """Make a disk that was just filled ready for the files of a crash `state`. Only the `given`
+        files stay. They get these modes, and their owners in `state`.
+        """
+        for path, found in reversed([*entries_below(self._disk)]):
+            name = os.path.relpath(path, self._disk)
+            if stat.S_ISDIR(found.st_mode):
+                if name not in state.folders:
+                    os.rmdir(path)
+            elif name not in given or not stat.S_ISREG(found.st_mode):
+                os.unlink(path)
+        for name, mode in given.items():
+            path = Path(self._disk, name)
+            with suppress(OSError):  # without root all files are ours
+                os.chown(path, *state.owners[name])
+            path.chmod(mode & ~(stat.S_ISUID | stat.S_ISGID))
+            os.utime(path, ns=(state.modified_ns[name], state.modified_ns[name]))
+        if FILLED in given:
+            os.chown(f"{self._disk}/{FILLED}", -1, -1)  # its time of change must be the last
+            time.sleep(_TICK_S)
 
     def remove_unchanged(self) -> None:
         """Leave on the disk only what the node has changed, for the stored run."""
@@ -214,11 +253,13 @@ class NodeFiles:
         return site.data_of(self._node) + without_links(target, self._disk.__add__)
 
 
-def filled(node: str, site: Site, source: Path, *, only_mounts: bool = False) -> NodeFiles:
-    """Fill the mounted disk with this `source` folder. Raises WorldFailed."""
+def filled(
+    node: str, site: Site, source: Path, disk: Path, *, only_mounts: bool = False
+) -> NodeFiles:
+    """Fill the `disk` that has this `source` folder. Raises WorldFailed."""
     try:
         (source / "image").mkdir(mode=0o700)
-        files = NodeFiles(node, site, disk=str(source / "files"), beside=str(source / "image"))
+        files = NodeFiles(node, site, disk=str(disk), beside=str(source / "image"))
         files.fill(only_mounts=only_mounts)
     except OSError as error:
         raise WorldFailed(f"{node}: its files cannot be copied: {error}") from error
@@ -244,6 +285,13 @@ def _remove_copies(source: str, place: str) -> None:
         with suppress(OSError):  # the host has no such file
             if filecmp.cmp(source + copy.removeprefix(place), copy, shallow=False):
                 os.unlink(copy)
+
+
+def _hides(path: Path, found: os.stat_result) -> bool:
+    """Return whether this is how overlayfs marks what was removed from its lower layer."""
+    if stat.S_ISDIR(found.st_mode):
+        return any(name.endswith(".overlay.opaque") for name in os.listxattr(path))
+    return stat.S_ISCHR(found.st_mode)
 
 
 def _is_within(path: str, folders: Collection[str]) -> bool:

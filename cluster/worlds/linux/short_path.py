@@ -18,7 +18,7 @@ from cluster.worlds.linux.cleanup import outer_user
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
 
 _TEMPORARY = Path("/tmp")  # noqa: S108 - TMPDIR may be as deep as the store
-_NEW_MOUNTS, _RECURSIVE_SLAVE, _DETACH = 0x20000, 0x84000, 2
+_NEW_MOUNTS, _NEW_FOLDERS, _RECURSIVE_SLAVE = 0x20000, 0x200, 0x84000
 
 
 def short_path(folder: Path, changes: ChangeLog) -> Path:
@@ -48,12 +48,24 @@ def same_path(link: Path, folder: Path) -> Iterator[Path]:
     the calling thread and what that starts, in a mount namespace of their own.
     """
     link.parent.mkdir(mode=0o755, exist_ok=True)
-    entering.call("unshare", _NEW_MOUNTS)
-    entering.mount("none", "/", "", _RECURSIVE_SLAVE)
-    entering.mount("links", str(link.parent), "tmpfs", 0)
-    try:
+    with _own_mounts():
+        entering.mount("links", str(link.parent), "tmpfs", 0)
         link.parent.chmod(0o755)  # other users may not follow a link in a sticky folder
         link.symlink_to(folder)
         yield link
-    finally:
-        entering.call("umount2", os.fsencode(link.parent), _DETACH)
+
+
+@contextmanager
+def _own_mounts() -> Iterator[None]:
+    """The thread must return, or Docker would not see the disks that its next run mounts."""
+    with Path("/proc/thread-self/ns/mnt").open("rb") as before:
+        entering.call("unshare", _NEW_MOUNTS)
+        try:
+            entering.mount("none", "/", "", _RECURSIVE_SLAVE)
+            yield
+        finally:
+            # The return changes the working folder, which no other thread may share meanwhile.
+            folder = Path.cwd()
+            entering.call("unshare", _NEW_FOLDERS)
+            entering.call("setns", before.fileno(), _NEW_MOUNTS)
+            os.chdir(folder)

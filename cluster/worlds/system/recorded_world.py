@@ -6,34 +6,43 @@ import asyncio
 import json
 import tempfile
 import time
-from collections.abc import Coroutine, Sequence
+from collections.abc import Coroutine, Mapping, Sequence
 from contextlib import ExitStack, suppress
+from pathlib import Path
 from typing import IO, Any
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.ledger import legible
+from cluster.masking.in_force import masked
 from cluster.systems.system import System
 from cluster.worlds.disks.crash_images.image_files import differences, read_image
 from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.mounted.stream import Streamed, read_stream
-from cluster.worlds.disks.written_files import OURS
+from cluster.worlds.disks.mounted.power_disk import PowerDisk
+from cluster.worlds.disks.mounted.stream import Cut, Streamed, read_stream
+from cluster.worlds.disks.written_files import IN_FOLDER
+from cluster.worlds.images.container_changes import Changes, not_rebuilt
+from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.world import SystemWorld
 
 
 class Setup(msgspec.Struct, frozen=True):
-    """What the nodes have beside their disks from `at_ns` (CLOCK_MONOTONIC) on."""
+    """What a start of the nodes needs beside the recordings, from `at_ns` (CLOCK_MONOTONIC) on."""
 
     at_ns: int
     folders: dict[str, Image]
-    """The prepared files of each node."""
+    """The `Changes` of each container, which has no folder."""
     attributes: dict[str, Any]
     """What the hooks of the system have noted in it, such as the key that `setup` got."""
+    addresses: dict[str, str] = {}
+    given: dict[str, dict[str, int]] = {}
+    """Of each container: the files that it was given and has never changed, with their numbers."""
 
 
 class RecordedWorld(SystemWorld):
-    """Records from the end of `System.setup` on. Only for the world ``local``."""
+    """Records from the end of `System.setup` on. For hosts on this machine, in real time."""
 
     def __init__(self, *arguments: Any, **more: Any) -> None:
         super().__init__(*arguments, **more)
@@ -42,26 +51,33 @@ class RecordedWorld(SystemWorld):
         self.boot_ids: dict[str, str] = {}
         self.setups: list[Setup] = []
         self.disks: dict[str, Streamed] = {}
-        """Empty until the run is over."""
+        self.folders: dict[str, Streamed] = {}
+        """Both are empty until the run is over."""
         self.obstacle = ""
         """Why no true state can be built from these."""
-        self._streams: dict[str, IO[bytes]] = {}
+        self._files = ExitStack()
+        self._streams: dict[PowerDisk, IO[bytes]] = {}
         self._first_attributes = _plain_attributes(self.system)
+        self._filled: dict[str, dict[str, object]] = {}
+        """Of each container: the digests of the files on its disk before its first start."""
+        self._changes: dict[str, Changes] = {}
+        self._cuts: dict[str, Cut] = {}
 
     def run(self, main: Coroutine[Any, Any, None]) -> None:
-        # These files have no names, so not even ``kill -9`` leaves them behind.
-        with ExitStack() as files:
-            for node in self.nodes:
-                self._streams[node] = files.enter_context(tempfile.TemporaryFile())
+        with self._files:
             super().run(main)
 
     async def up(self) -> None:
         await super().up()
         for node, host in self._hosts.hosts.items():
-            await asyncio.to_thread(host.disk.record, self._streams[node])
+            await self._record_disk(host.disk)
+            if host.recorded_folder:
+                await self._record_disk(host.recorded_folder.disk)
+            if changes := await asyncio.to_thread(host.container_changes):
+                self._changes[node] = changes
             self.boot_ids[node] = str(host.boot_id)
             self.home = str(host.folder.parent)
-            if host.folder == host.log.parent:
+            if not host.folder.parent.is_symlink():
                 self.obstacle = "the folders of the nodes cannot get a link in /tmp"
         self._note_setup()
 
@@ -70,36 +86,127 @@ class RecordedWorld(SystemWorld):
             self._note_setup()  # it was prepared again
         await super().launch(nodes, **changes)
 
+    async def remove_member(self, node: str, timeout_ns: int) -> bool:
+        host = self._hosts.hosts[node]
+        if host.files and node not in self._cuts:  # its wiped disk is filled behind the mount
+            self._cuts[node] = Cut(
+                time.monotonic_ns(), "got a new container, which is not recorded"
+            )
+            await asyncio.to_thread(host.disk.end_recording)
+            await self._check_beside(node)
+        return await super().remove_member(node, timeout_ns)
+
     async def down(self) -> None:
-        has_ended = bool(self.effects.complete)
-        for node in self.nodes if has_ended else ():
-            if outside := (await self._hosts.hosts[node].written_files()).outside:
-                self.obstacle = f"{node} writes {outside[0]}, which is not on its disk"
+        ended = self.nodes if self.effects.complete else ()
+        for node in ended:
+            if node not in self._cuts:
+                await self._check_beside(node)
         await super().down()
-        for node in self.nodes if has_ended else ():
-            self.disks[node] = read_stream(self._streams[node])
-            if wrong := self._wrong_files(node):
-                self.obstacle = f"the recording differs from the file {legible(wrong[0])} of {node}"
+        for node in ended:
+            self._read_streams(node)
+        given = {node: _unchanged(self.disks[node], self._filled.get(node, {})) for node in ended}
+        self.setups = [replace(setup, given=given) for setup in self.setups]
+
+    async def _prepare(self, slots: Sequence[NodeSlot]) -> None:
+        for name in (slot.node.name for slot in slots if slot.container):
+            image = await asyncio.to_thread(read_image, str(self._hosts.hosts[name].real_files))
+            self._filled[name] = {path: file[2].digest for path, file in image.files.items()}
+        await super()._prepare(slots)
+
+    async def _record_disk(self, disk: PowerDisk) -> None:
+        # These files have no names, so not even ``kill -9`` leaves them behind.
+        self._streams[disk] = self._files.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - `run` closes it
+        await asyncio.to_thread(disk.record, self._streams[disk])
 
     def _note_setup(self) -> None:
-        folders = {
-            node: read_image(str(slot.host.folder), OURS) for node, slot in self._slots.items()
-        }
+        hosts = self._hosts.hosts
+        folders = {node: changes.files for node, changes in self._changes.items()}
         attributes = {
             name: value
             for name, value in _plain_attributes(self.system).items()
             if value != self._first_attributes.get(name)
         }
-        self.setups.append(Setup(time.monotonic_ns(), folders, attributes))
+        addresses = {node: host.address for node, host in hosts.items()}
+        self.setups.append(Setup(time.monotonic_ns(), folders, attributes, addresses))
 
-    def _wrong_files(self, node: str) -> list[str]:
-        """Compare the last state with what the run has left, which checks the whole recording."""
-        streamed = self.disks[node]
-        if streamed.cut.reason:
-            return []
-        disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True)
-        last = image_of(disk, CrashState(len(disk.operations)))
-        return differences(last, str(self._slots[node].host.data), [])
+    async def _check_beside(self, node: str) -> None:
+        """Note an obstacle if a running node has changed files that no recording has."""
+        host = self._hosts.hosts[node]
+        if host.files:
+            first, last = self._changes.get(node), await asyncio.to_thread(host.container_changes)
+            if first is None:
+                self.obstacle = f"{node} was not running when the recording began"
+            elif paths := not_rebuilt(first, last or first):
+                self.obstacle = (
+                    f"{node} changes {masked(legible(paths[0]))}, which is not on its disk; "
+                    "put it into a volume"
+                )
+        elif self.name == "local":  # in docker all else is new at each start
+            outside = (await host.written_files()).outside
+            if paths := [path for path in outside if not path.startswith(IN_FOLDER)]:
+                self.obstacle = (
+                    f"{node} writes {paths[0]}, which is not on its disk; "
+                    "keep it in the node's data or folder"
+                )
+
+    def _read_streams(self, node: str) -> None:
+        host = self._hosts.hosts[node]
+        disk = read_stream(self._streams[host.disk])
+        cut = self._cuts.get(node, disk.cut)
+        wrong = _wrong_files(replace(disk, cut=cut), host.data, is_pruned=bool(host.files))
+        if host.recorded_folder:
+            self.folders[node] = folder = read_stream(self._streams[host.recorded_folder.disk])
+            wrong += _wrong_files(folder, host.folder, is_pruned=True)
+            if folder.cut.reason and folder.cut.at_ns < cut.at_ns:
+                cut = Cut(folder.cut.at_ns, f"{folder.cut.reason} in its folder")
+            if mapped := [one.path for one in folder.recording.operations if one.mapped]:
+                self.obstacle = (
+                    f"{node} writes {IN_FOLDER}{legible(mapped[0])} through memory, "
+                    "which is not on its disk; keep it in the node's data"
+                )
+            if (written := _first_write(folder)) and not _first_write(disk):
+                self.obstacle = (
+                    f"{node} writes {IN_FOLDER}{written}, which is not on its disk, "
+                    "and nothing there; keep its data in the node's data"
+                )
+        if wrong:
+            self.obstacle = f"the recording differs from the file {legible(wrong[0])} of {node}"
+        self.disks[node] = replace(disk, cut=min(cut, disk.cut, key=lambda one: one.at_ns))
+
+
+def _wrong_files(streamed: Streamed, folder: Path, *, is_pruned: bool) -> list[str]:
+    """Compare the last state with what the run has left, which checks the whole recording.
+
+    If `folder` `is_pruned`, the harness has removed and added files there.
+    """
+    if streamed.cut.reason:
+        return []
+    disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True)
+    last = image_of(disk, CrashState(len(disk.operations)))
+    wrong = differences(last, str(folder), [])
+    if is_pruned:
+        return [path for path in wrong if path in last.files and (folder / path).is_file()]
+    return wrong
+
+
+def _first_write(streamed: Streamed) -> str:
+    later = streamed.recording.operations[streamed.recording.start :]
+    return next((legible(one.path) for one in later if one.kind == "write" and one.path), "")
+
+
+def _unchanged(streamed: Streamed, filled: Mapping[str, object]) -> dict[str, int]:
+    """Return the files that have kept the digests with which they were `filled`, with numbers."""
+    if not filled:
+        return {}
+    start = streamed.recording.start
+    disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True)
+    changed = {one.file for one in disk.operations[start:] if one.kind in ("write", "truncate")}
+    changed |= {one.file for one in disk.operations if one.kind == "link"}
+    return {
+        path: number
+        for path, (number, _, content) in image_of(disk, CrashState(start)).files.items()
+        if number not in changed and content.digest == filled.get(path)
+    }
 
 
 def _plain_attributes(system: System) -> dict[str, Any]:

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import os
 import pwd
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Literal
 from uuid import UUID
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.masking.mask import Secrets
 from cluster.trace import Backtrace, Event, Logged, Started
 from cluster.worlds.disks.crash_images.image_files import write_image
 from cluster.worlds.disks.crash_images.losses import Image
+from cluster.worlds.errors import WorldFailed
 from cluster.worlds.file_tree import entries_below
+from cluster.worlds.images.node_files import NodeFiles
 from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.system.client_programs import keep_assertions, keep_errors
@@ -34,12 +37,24 @@ class CrashedNode(msgspec.Struct, frozen=True, kw_only=True):
 
     disk: Image
     folder: Image
+    """Of a container: its `Changes`."""
+    given: dict[str, int] = {}
+    """The files, with their modes, that are on the disk as a container has got them from its image
+    or from the host. `disk` lacks them: they are many, and some are private.
+    """
     log: str
     """Its last lines."""
     boot_id: str
     """Empty after a power loss, which ends a boot."""
     membership: Membership = "member"
     has_rejoined: bool = False
+
+    def without_given(self, numbers: Mapping[str, int]) -> CrashedNode:
+        """Move to `given` the files that still have these `numbers`."""
+        files = self.disk.files
+        given = {path: mode for path, (at, mode, _) in files.items() if numbers.get(path) == at}
+        own = {path: file for path, file in files.items() if path not in given}
+        return replace(self, disk=replace(self.disk, files=own), given=given)
 
 
 class CrashedCluster(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,8 +64,9 @@ class CrashedCluster(msgspec.Struct, frozen=True, kw_only=True):
     nodes: dict[str, CrashedNode]
     trace: list[Event]
     home: str
+    addresses: dict[str, str] = {}
     attributes: dict[str, Any]
-    """`RecordedWorld` explains these two."""
+    """`RecordedWorld` explains these three."""
     methods: list[str]
     program: str
     first_start_ns: int
@@ -117,9 +133,13 @@ class ResumedWorld(SystemWorld):
 
     def _restore(self, slot: NodeSlot, node: CrashedNode) -> None:
         host = self._hosts.hosts[slot.node.name]
-        write_image(node.folder, str(host.folder))
-        write_image(node.disk, str(host.data))
-        if slot.service.user:
+        if host.files:
+            _restore_container(host.files, node, host.data)
+            host.expect_assertions()  # Docker mounts that file in any case
+        else:
+            write_image(node.folder, str(host.folder))
+            write_image(node.disk, str(host.data))
+        if slot.service.user and self.name == "local":
             _give_to(slot.service.user, host.data)
         host.log.write_text(node.log, encoding="utf-8")
         if node.boot_id:
@@ -134,9 +154,27 @@ class ResumedWorld(SystemWorld):
         ]
 
 
+def _restore_container(files: NodeFiles, node: CrashedNode, disk: Path) -> None:
+    try:
+        files.keep_only(node.given, node.disk)
+    except FileNotFoundError as error:
+        lacking = os.path.relpath(error.filename, disk.resolve())
+        raise WorldFailed(
+            f"the crash state needs /{lacking}, which its image and mounts no longer have; "
+            "record anew with the scenario.toml of its run"
+        ) from None
+    times = {path: ns for path, ns in node.disk.modified_ns.items() if path not in node.given}
+    write_image(replace(node.disk, modified_ns=times), str(disk))
+    Path(files.changed).mkdir(exist_ok=True)
+    write_image(node.folder, files.changed)
+
+
 def _give_to(user: str, folder: Path) -> None:
+    """A state from another machine, or from a run without root, has other ids of users."""
     # A user namespace has no other users, and the start reports one that this machine lacks.
     with suppress(OSError, KeyError):
         account = pwd.getpwnam(user)
+        if folder.stat().st_uid == account.pw_uid:
+            return
         for path, _ in entries_below(folder):
             os.chown(path, account.pw_uid, account.pw_gid, follow_symlinks=False)

@@ -20,6 +20,7 @@ from cluster.systems.services import all_nodes
 from cluster.systems.system import System
 from cluster.worlds.errors import WorldMissing
 from cluster.worlds.hosts.docker.daemon import connect, require_daemon_here, require_host
+from cluster.worlds.hosts.docker.resumed_hosts import ResumedContainerHosts
 from cluster.worlds.hosts.docker.system_hosts import ContainerHosts
 from cluster.worlds.hosts.docker.system_image import ImageSource, system_image
 from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
@@ -168,7 +169,8 @@ def _containers(
         service: _images.get(source) or _prepared_image(ignore, source)
         for service, source in image_sources(scenario, system).items()
     }
-    return ContainerHosts(
+    kind = ResumedContainerHosts if "home" in given else ContainerHosts
+    return kind(
         all_nodes(system, scenario.nodes),
         directory,
         image=images.pop(OWN),

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.node_names import OWN
 from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import services_of
+from cluster.systems.services import further_nodes, stores_of
 from cluster.systems.system import System
 from commands.campaign.seeds.seed_plan import by_weight, drawn_together, draws_its_kind
 from commands.campaign.systems.everyday_list import is_application
@@ -20,7 +20,7 @@ from commands.campaign.systems.resolved_run import resolve
 from harness.checkers.run.episode_facts import ENTRY
 from harness.list_entries import entry_name, target_name
 from harness.scenario import At, Drawn, FaultEntry, Scenario
-from nemesis.episodes.life import CATCHING_UP, LIFE, STAGE, stages_for
+from nemesis.episodes.life import CATCHING_UP, LIFE, NEW_MEMBER, STAGE, stages_for
 from nemesis.episodes.listed_faults import SNAPSHOT_TRANSFER
 from nemesis.episodes.schedule import EPISODES, Scope, Steps
 from nemesis.episodes.steps import EPISODE
@@ -49,6 +49,7 @@ class LifePlan(msgspec.Struct, frozen=True, kw_only=True):
     workloads: Sequence[str]
     draws: Mapping[str, Sequence[Any]]
     obstacle: str = ""
+    has_containers: bool = False
 
     @property
     def first_lives(self) -> int:
@@ -61,11 +62,14 @@ class LifePlan(msgspec.Struct, frozen=True, kw_only=True):
         workload = self.workloads[turn // self.first_lives % len(self.workloads)]
         given = with_workloads(self.given, [workload])
         mix = _LOADS.get(workload, {})
+        stages = stages_for(self.scope)
+        if self.has_containers and NEW_MEMBER in stages:  # their recording ends there
+            stages[NEW_MEMBER] = stages.pop(NEW_MEMBER)
         return replace(
             given,
             seed=seed,
             nemesis=[],
-            faults=[self._episode(*stage) for stage in stages_for(self.scope).items()],
+            faults=[self._episode(*stage) for stage in stages.items()],
             rate=min(given.rate, _RATE_HZ),
             time_limit_s=_TIME_LIMIT_S,
             options={**mix, **drawn_together(self.draws, turn), **given.options},
@@ -89,16 +93,23 @@ def plan_lives(given: Scenario, system: System, workloads: Collection[str]) -> L
         searched = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=LIFE))
         scope = episode_scope(resolve(searched, system))
     usable = [name for name in RESUMABLE if name in workloads]
+    further, is_recorded = ", ".join(further_nodes(system)), given.world in ("local", "docker")
     obstacles = {
         "they and the list of faults need a system with one version": len(system.versions) > 1,
         CHOSEN_FAULTS: not scope.verbs,
-        "further services and containers are not recorded": bool(
-            services_of(system) or containers_of(system)
-        ),
-        f"they need the world local, and this is {given.world}": given.world != "local",
+        f"they need the nodes of one store alone, without {further}": bool(further),
+        "they need the nodes of one store, and these are several": len(stores_of(system)) > 1,
+        f"they need the world local or docker, and this is {given.world}": not is_recorded,
         "they need kill among the system's faults": "kill" not in scope.verbs,
         f"they need one of the workloads {', '.join(RESUMABLE)}": not usable,
     }
     obstacle = next((words for words, holds in obstacles.items() if holds), "")
     draws = {name: values for name, values in system.draws.items() if name not in given.options}
-    return LifePlan(given=given, scope=scope, workloads=usable, draws=draws, obstacle=obstacle)
+    return LifePlan(
+        given=given,
+        scope=scope,
+        workloads=usable,
+        draws=draws,
+        obstacle=obstacle,
+        has_containers=bool(containers_of(system)),
+    )

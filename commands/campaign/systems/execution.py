@@ -136,10 +136,12 @@ def check_system(scenario: Scenario, kind: type[System] | None = None) -> Resolv
 def _check_aim(scenario: Scenario, kind: type[System]) -> None:
     if scenario.drawn.states is None:
         return
-    if scenario.world != "local" or kind.services or scenario.workload not in RESUMABLE:
+    is_one_store = not kind.services and len(stores_of(kind)) <= 1
+    is_recorded = scenario.world in ("local", "docker")
+    if not (is_one_store and is_recorded) or scenario.workload not in RESUMABLE:
         raise UserMistake(
-            "drawn.states: crash states need the world local, a system without services, "
-            f"and one of the workloads {', '.join(RESUMABLE)}"
+            "drawn.states: crash states need the world local or docker, one store without "
+            f"further services, and one of the workloads {', '.join(RESUMABLE)}"
         )
     stages = [fault.value.get(STAGE) for fault in scenario.faults]
     for stage in (CRASH_OF_ALL, scenario.drawn.states.stage):

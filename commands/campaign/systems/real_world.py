@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.system.world import SystemWorld
@@ -24,22 +25,20 @@ def real_world(
     opened: str = "",
     *,
     make: Callable[..., SystemWorld] = SystemWorld,
-    home: str = "",
+    **of_hosts: Any,
 ) -> SystemWorld:
     """Return the world of `run` in real time. Its nodes list what they open in `opened`.
 
-    For `home` see `IsolatedHosts`.
+    `of_hosts` are further arguments of `IsolatedHosts`.
     """
     scenario = run.scenario
     options = {"name_rule": name_rule(scenario), "zeros": scenario.zeros, "seed": scenario.seed}
     if opened:
         options["opened"] = opened
-    if home:
-        options["home"] = home
     return make(
         run.system,
         run.nodes,
-        hosts=make_hosts(scenario, run.system, path, reach, **options),
+        hosts=make_hosts(scenario, run.system, path, reach, **options, **of_hosts),
         folder=path,
         name=scenario.world,
         first_versions=first_versions(run.system, scenario),

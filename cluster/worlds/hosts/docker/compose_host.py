@@ -16,7 +16,9 @@ from cluster.worlds.assertion_writes import MOUNTED_FILE
 from cluster.worlds.hosts.docker.further_command import FurtherCommand
 from cluster.worlds.hosts.docker.system_host import ContainerHost
 from cluster.worlds.hosts.docker.system_program import ContainerProgram
+from cluster.worlds.hosts.docker.writable_layer import changes_of, put_changes
 from cluster.worlds.hosts.namespaces.process import RunningProgram
+from cluster.worlds.images.container_changes import Changes
 from cluster.worlds.images.node_files import FILLED, NodeFiles, Site, filled
 from cluster.worlds.linux.limits import limit_open_files
 
@@ -50,10 +52,16 @@ class ComposeHost(ContainerHost):
 
     def fill(self, site: Site) -> None:
         """Give the volumes their first content. Raises WorldFailed."""
-        self.files = filled(self.name, site, self.disk.source, only_mounts=True)
+        self.files = filled(self.name, site, self.disk.source, self.real_files, only_mounts=True)
 
     def expect_assertions(self) -> Path:
         return Path("/", MOUNTED_FILE)
+
+    def container_changes(self) -> Changes | None:
+        if self._newest is None or not self.is_running:
+            return None
+        mounted = [target for _, target, _ in self._mounts()]
+        return changes_of(self._newest.container, self._newest.pid, mounted)
 
     async def terminate(self) -> None:
         """Send the container's signal to its command alone, as Docker does."""
@@ -65,7 +73,7 @@ class ComposeHost(ContainerHost):
     ) -> RunningProgram:
         if self.is_running:
             return self._launch_inside(command, environment, self.log)
-        if not (self.disk.source / "files" / FILLED).exists():  # it was wiped
+        if not (self.real_files / FILLED).exists():  # it was wiped
             self.files.fill(only_mounts=True)
             self._made_for = None
         if is_hook:
@@ -86,13 +94,15 @@ class ComposeHost(ContainerHost):
         assert self._newest is not None, "a program runs"
         return FurtherCommand(self._place.client, self._newest, command, environment, output)
 
+    def _mounts(self) -> list[tuple[str, str, bool]]:
+        assertions = (str(self.disk.mount / MOUNTED_FILE), f"/{MOUNTED_FILE}", False)
+        return [*self.files.mounts(), assertions]
+
     def _new_container(self, command: Sequence[str], environment: Mapping[str, str]) -> Container:
         from docker.types import Mount  # noqa: PLC0415 - an extra
 
-        wanted = self.files.container
-        assertions = (str(self.disk.mount / MOUNTED_FILE), str(self.expect_assertions()), False)
-        mounts = [*self.files.mounts(), assertions]
-        return self._create(
+        wanted, mounts = self.files.container, self._mounts()
+        container = self._create(
             wanted.image_id,
             command,
             environment={**wanted.environment, **environment},
@@ -107,3 +117,5 @@ class ComposeHost(ContainerHost):
             ],
             tmpfs={target: "exec,mode=1777" for source, target, _ in mounts if not source},
         )
+        put_changes(container, Path(self.files.changed))
+        return container

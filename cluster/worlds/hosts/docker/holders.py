@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from cluster.worlds.hosts.docker.cleanup import labels
 from cluster.worlds.hosts.docker.daemon import require_visible
 from cluster.worlds.hosts.docker.waits import waiting_for_docker
+from cluster.worlds.images.resolver import ADDRESS
 from cluster.worlds.network.faults import NodeInterface
 
 if TYPE_CHECKING:
@@ -30,10 +31,15 @@ def start_holder(
     aliases: Sequence[str] = (),
     **names: Any,
 ) -> Container:
-    """Start the holder of `node`. `names` are Docker's options for the host name and /etc/hosts."""
+    """Start the holder of `node`. `names` are Docker's options for the host name and /etc/hosts.
+
+    Without a `network`, the caller gives it its address and its resolver.
+    """
     # Docker chooses the MAC address: from API 1.52 on it refuses one for the whole container (moby
     # pull 51189), and before 1.44 it ignores that of an endpoint.
     endpoint = client.api.create_endpoint_config(ipv4_address=address, aliases=[*aliases])
+    attached = {"dns": ["127.0.0.1"], "network": network, "networking_config": {network: endpoint}}
+    alone = {"dns": [ADDRESS], "network_mode": "none"}
     with waiting_for_docker(f"give {node} its address"):
         container = client.containers.create(
             image,
@@ -42,9 +48,7 @@ def start_holder(
             labels=labels(run),
             user="65534:65534",
             cap_drop=["ALL"],
-            dns=["127.0.0.1"],
-            network=network,
-            networking_config={network: endpoint},
+            **(attached if network else alone),
             **names,
         )
         container.start()
@@ -53,11 +57,16 @@ def start_holder(
     return container
 
 
+def namespace_of(holder: Container) -> str:
+    """Return the path of the network namespace of a container that was started and reloaded."""
+    return f"/proc/{holder.attrs['State']['Pid']}/ns/net"
+
+
 def interface_of(holder: Container, address: str) -> NodeInterface:
     """Return the interface of a container that was started and reloaded."""
     networks = holder.attrs["NetworkSettings"]["Networks"].values()
     return NodeInterface(
         address=address,
-        namespace=f"/proc/{holder.attrs['State']['Pid']}/ns/net",
+        namespace=namespace_of(holder),
         mac_address=next((network["MacAddress"] for network in networks), ""),
     )

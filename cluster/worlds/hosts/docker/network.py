@@ -64,6 +64,11 @@ def make_network(
     raise WorldFailed(f"every subnet of {POOL} is in use; remove networks: docker network prune")
 
 
+def gateway_for(address: str) -> str:
+    """Return the gateway, such as ``10.213.0.1/24``, for an address that `make_network` gave."""
+    return f"{ipaddress.IPv4Interface(f'{address}/24').network[1]}/24"
+
+
 def make_fixed_network(client: DockerClient, run: str, gateway: str) -> Network:
     """Create an internal network around a `gateway` such as ``10.5.0.1/16``.
 

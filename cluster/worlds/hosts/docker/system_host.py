@@ -70,7 +70,8 @@ class ContainerHost(ProgramHost):
         if user:
             os.chown(self.data, *self._ids_of(user))
         files = self._limits.open_files
-        own = Mount(str(self.folder), self._place.paths.of(self.log.parent), type="bind")
+        real = self.recorded_folder.disk.mount if self.recorded_folder else self.log.parent
+        own = Mount(str(self.folder), self._place.paths.of(real), type="bind")
         container = self._create(
             self._place.image,
             command,

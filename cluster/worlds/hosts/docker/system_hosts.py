@@ -38,6 +38,7 @@ from cluster.worlds.hosts.docker.holders import interface_of, start_holder
 from cluster.worlds.hosts.docker.network import SubnetBusy, make_fixed_network, make_network
 from cluster.worlds.hosts.docker.system_host import ContainerHost, Place
 from cluster.worlds.hosts.docker.waits import waiting_for_docker
+from cluster.worlds.hosts.recorded_folder import MOUNTS
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.images.node_files import Site
 from cluster.worlds.linux.guard import Guard
@@ -71,6 +72,7 @@ class ContainerHosts:
         zeros: bool = True,
         seed: int = 0,
         containers: Mapping[str, deployment.Container] = {},
+        records_folders: bool = False,
     ) -> None:
         """`image` is that of the system's own nodes. `files` is a folder that programs may read,
         at the same path as here.
@@ -86,6 +88,8 @@ class ContainerHosts:
         self._zeros = zeros
         self._seed = seed
         self._containers = containers
+        self._records_folders = records_folders
+        self._folders = self._directory / (MOUNTS if records_folders else "nodes")
         self._run = f"{directory.name}-{secrets.token_hex(4)}"
         self._network: HostNetwork | None = None
         self._client: DockerClient | None = None
@@ -105,13 +109,7 @@ class ContainerHosts:
         self._undo.callback(Guard(containers=True).dismiss)
         self._undo.callback(self._paths.close)
         try:
-            network, addresses = await self._await_network(self._client)
-            await asyncio.to_thread(self._open, self._client, network, addresses)
-            await asyncio.gather(
-                *(asyncio.to_thread(host.disk.start) for host in self.hosts.values())
-            )
-            await asyncio.to_thread(self._paths.with_disks, self._directory / "nodes")
-            await asyncio.to_thread(self._fill_volumes)
+            await self._open(self._client)
         except Exception:  # after a cancellation threads still work, so the world closes later
             self.close()
             raise
@@ -149,6 +147,15 @@ class ContainerHosts:
             client.close()
         return output.strip().partition("\n")[0]
 
+    async def _open(self, client: DockerClient) -> None:
+        network, addresses = await self._await_network(client)
+        holders = await asyncio.to_thread(self._start_holders, client, str(network.name), addresses)
+        await asyncio.to_thread(self._prepare_faults, holders, addresses)
+        home = short_path(self._folders, self._changes)
+        kind = ComposeHost if self._containers else ContainerHost
+        self._make_hosts(kind, client, holders, addresses, home)
+        await self._make_disks()
+
     async def _await_network(self, client: DockerClient) -> tuple[Network, dict[str, str]]:
         self._undo.callback(remove_run, client, self._run)
         end_s = time.monotonic() + _SUBNET_S
@@ -172,7 +179,22 @@ class ContainerHosts:
             network, chosen = make_network(client, self._run, self._nodes, internal=True)
         return network, deployment.placed(chosen, self._containers)
 
-    def _open(self, client: DockerClient, network: Network, addresses: Mapping[str, str]) -> None:
+    def _prepare_faults(
+        self, holders: Mapping[str, Container], addresses: Mapping[str, str]
+    ) -> None:
+        self._network = HostNetwork(
+            {node: interface_of(holder, addresses[node]) for node, holder in holders.items()},
+            label=f"{crc32(self._run.encode()):08x}",
+            namespace="",
+            changes=self._changes,
+            seed=self._seed,
+        )
+        self._undo.callback(self._network.close)
+
+    def _start_holders(
+        self, client: DockerClient, network: str, addresses: Mapping[str, str]
+    ) -> dict[str, Container]:
+        """Return the holders of the nodes that have a network of their own."""
         owner = SharedNetworks(self._containers).owner
         owners = [node for node in self._nodes if owner(node) == node]
         base = base_image(client, os.environ.get("REPRISE_BASE_IMAGE", ""), lambda _line: None)
@@ -183,50 +205,52 @@ class ContainerHosts:
                 node,
                 base,
                 run=self._run,
-                network=str(network.name),
+                network=network,
                 address=addresses[node],
                 **self._names(node, addresses),
             )
 
         with ThreadPoolExecutor(max_workers=len(self._nodes)) as pool:
             holders = dict(zip(owners, pool.map(hold, owners), strict=True))
-        changes = ChangeLog(changes_directory(), self._run)
-        self._undo.callback(changes.close)
-        self._network = HostNetwork(
-            {node: interface_of(holder, addresses[node]) for node, holder in holders.items()},
-            label=f"{crc32(self._run.encode()):08x}",
-            namespace="",
-            changes=changes,
-            seed=self._seed,
-        )
-        self._undo.callback(self._network.close)
-        short = short_path(self._directory / "nodes", changes)
-        self.hosts = {
-            node: self._make_host(
-                client,
+        self._changes = ChangeLog(changes_directory(), self._run)
+        self._undo.callback(self._changes.close)
+        return holders
+
+    def _make_hosts(
+        self,
+        kind: type[ContainerHost],
+        client: DockerClient,
+        holders: Mapping[str, Container],
+        addresses: Mapping[str, str],
+        home: Path,
+    ) -> None:
+        """Make the hosts, whose programs see their folders in `home`."""
+        owner, readable = SharedNetworks(self._containers).owner, self._readable(self._paths)
+
+        def host_of(node: str) -> ContainerHost:
+            holder, image = str(holders[owner(node)].id), self._images[service_of(node)]
+            return kind(
                 node,
-                holders[owner(node)],
-                address=addresses[node],
-                seen_as=short / node,
-                changes=changes,
+                addresses[node],
+                place=Place(client, self._run, holder, image, readable, self._paths),
+                changes=self._changes,
+                folder=self._directory / "nodes" / node,
+                name_rule=self._name_rule,
+                zeros=self._zeros,
+                seen_as=home / node,
             )
-            for node in self._nodes
-        }
+
+        self.hosts = {node: host_of(node) for node in self._nodes}
         for host in self.hosts.values():
             self._undo.callback(host.close)
             host.tear_by(self._seed)
+            if self._records_folders:
+                host.record_folder_at(self._directory / MOUNTS / host.name)
 
-    def _make_host(
-        self, client: DockerClient, node: str, holder: Container, **given: Any
-    ) -> ContainerHost:
-        """Return the host of a node whose address `holder` has."""
-        image, readable = self._images[service_of(node)], self._readable(self._paths)
-        place = Place(client, self._run, str(holder.id), image, readable, self._paths)
-        kind = ComposeHost if self._containers else ContainerHost
-        folder = self._directory / "nodes" / node
-        return kind(
-            node, place=place, folder=folder, name_rule=self._name_rule, zeros=self._zeros, **given
-        )
+    async def _make_disks(self) -> None:
+        await asyncio.gather(*(asyncio.to_thread(host.make_disk) for host in self.hosts.values()))
+        await asyncio.to_thread(self._paths.with_disks, self._folders)
+        await asyncio.to_thread(self._fill_volumes)
 
     def _fill_volumes(self) -> None:
         addresses = {node: host.address for node, host in self.hosts.items()}

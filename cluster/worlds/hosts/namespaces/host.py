@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import os
-import shutil
-import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from cluster.worlds.assertion_writes import Write
 from cluster.worlds.disks.mounted.power_disk import NameRule
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace
@@ -97,36 +94,6 @@ class IsolatedHost(ProgramHost):
             for pid in outside:
                 _join(pid, folders)
             inside |= outside
-
-
-class PlainHost(IsolatedHost):
-    """A host whose disk is not mounted, and so has no faults."""
-
-    def expect_assertions(self) -> Path:
-        path = self.write("assertions.jsonl", "")
-        path.chmod(0o666)
-        return path
-
-    def assertion_writes(self) -> Iterable[Write]:
-        text = self.log.with_name("assertions.jsonl").read_bytes()
-        return [Write(time.monotonic_ns(), 0, text)] if text else []
-
-    async def settle(self) -> None:
-        """Do nothing: this disk loses nothing."""
-
-    async def begin_first_start(self) -> None:
-        """Do nothing, as in `settle`."""
-
-    async def end_first_start(self, *, is_trusted: bool) -> None:
-        """Do nothing, as in `settle`."""
-
-    def arm(self, crash: DiskCrash | None) -> None:
-        """Only disarm, as a repair does."""
-        assert crash is None, "a crash needs a mounted disk"
-
-    def close(self) -> None:
-        super().close()
-        shutil.rmtree(self.disk.source, ignore_errors=True)
 
 
 def _join(pid: int, folders: Sequence[str]) -> None:

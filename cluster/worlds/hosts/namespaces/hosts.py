@@ -12,10 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-import socket
-import threading
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -24,7 +21,7 @@ from cluster.systems.compose.deployment import Container
 from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.worlds.disks.mounted.power_disk import NameRule
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.namespaces.host import IsolatedHost, PlainHost
+from cluster.worlds.hosts.namespaces.host import IsolatedHost
 from cluster.worlds.hosts.namespaces.image_host import ImageHost
 from cluster.worlds.hosts.namespaces.message_gate import MessageGate
 from cluster.worlds.hosts.namespaces.namespaces import (
@@ -34,16 +31,26 @@ from cluster.worlds.hosts.namespaces.namespaces import (
     join,
     mac_address_of,
 )
+from cluster.worlds.hosts.namespaces.private_network import enter, resolving
 from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from cluster.worlds.hosts.plain_host import PlainHost
+from cluster.worlds.hosts.recorded_folder import MOUNTS
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.images.node_files import Site
-from cluster.worlds.images.resolver import Resolver, zone_of
 from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
 from cluster.worlds.linux.short_path import same_path, short_path
 from cluster.worlds.network.faults import HostNetwork, NodeInterface
 from cluster.worlds.system.programs import find_program, version_of
 
 __all__ = ["IsolatedHost", "IsolatedHosts"]
+
+
+class _PlainIsolatedHost(PlainHost, IsolatedHost):
+    pass
+
+
+class _PlainImageHost(PlainHost, ImageHost):
+    pass
 
 
 class IsolatedHosts:
@@ -59,14 +66,16 @@ class IsolatedHosts:
         seed: int | None = None,
         containers: Mapping[str, Container] = {},
         opened: str = "",
+        records_folders: bool = False,
         home: str = "",
+        addresses: Mapping[str, str] = {},
     ) -> None:
         """`name_rule`: see `PowerDisk`. `seed` decides which packets are lost or delayed, and how
         power losses tear; without one they take everything that was not fsynced. `containers` are
         those of a compose file. `opened`: see `IsolatedHost.opened`.
 
-        With the `home` at which the nodes of an earlier run saw their folders, these hosts continue
-        that run. They get no faults, so their disks are plain folders, which cost much less.
+        If it `records_folders`, each is a `RecordedFolder`. With the `home` at which the nodes of
+        an earlier run saw their folders, and their `addresses`, each host is a `PlainHost`.
         """
         self.hosts: Mapping[str, IsolatedHost] = {}
         self.gate = MessageGate({})
@@ -76,7 +85,8 @@ class IsolatedHosts:
         self._zeros = zeros
         self._seed = seed
         self._opened = opened
-        self._home = home
+        self._records_folders = records_folders
+        self._home, self._addresses = home, addresses
         self._containers = containers
         self._network: HostNetwork | None = None
         self._undo = ExitStack()
@@ -127,12 +137,12 @@ class IsolatedHosts:
         images = images_for(self._containers)
         hub = self._namespace()
         owner = SharedNetworks(self._containers).owner
-        ips = addresses(self._nodes, self._containers)
+        ips = self._addresses or addresses(self._nodes, self._containers)
         networks = {name: (self._namespace(), ips[name]) for name in ips if owner(name) == name}
         places = {name: networks[owner(name)] for name in ips}
-        join(hub, networks, self._containers)
+        join(hub, networks, bridge_for(self._containers))
         self.gate = MessageGate(places, str(bridge_for(self._containers).ip))
-        self._enter(hub)
+        enter(hub, self._undo)
         if not self._home:
             self._prepare_faults(hub, networks)
         self._directory.mkdir(parents=True, exist_ok=True)
@@ -142,7 +152,9 @@ class IsolatedHosts:
         lines = ["127.0.0.1 localhost", *(f"{ip} {name}" for name, (_, ip) in places.items())]
         names.write_text("\n".join([*lines, ""]))
         short = self._short_path(changes)
-        kind = ImageHost if images else PlainHost if self._home else IsolatedHost
+        kind = ImageHost if images else IsolatedHost
+        if self._home:
+            kind = _PlainImageHost if images else _PlainIsolatedHost
         self.hosts = {
             name: kind(
                 name,
@@ -160,6 +172,8 @@ class IsolatedHosts:
         for host in self.hosts.values():
             self._undo.callback(host.close)
             host.opened = self._opened
+            if self._records_folders:
+                host.record_folder_at(self._directory / MOUNTS / host.name)
             if self._seed is not None:
                 host.tear_by(self._seed)
         await self._make_disks()
@@ -168,7 +182,8 @@ class IsolatedHosts:
             if isinstance(host, ImageHost):
                 host.fill(site)
         if self._containers:
-            self._start_resolver(site, [namespace for namespace, _ in networks.values()])
+            namespaces = [namespace for namespace, _ in networks.values()]
+            self._undo.enter_context(resolving(self._containers, ips, namespaces))
 
     def _prepare_faults(
         self, hub: NetworkNamespace, networks: Mapping[str, tuple[NetworkNamespace, str]]
@@ -191,26 +206,13 @@ class IsolatedHosts:
         nodes = self._directory / "nodes"
         if self._home:
             return self._undo.enter_context(same_path(Path(self._home), nodes))
-        return short_path(nodes, changes)
+        return short_path(self._directory / MOUNTS if self._records_folders else nodes, changes)
 
     async def _make_disks(self) -> None:
-        disks = [host.disk for host in self.hosts.values()]
-        if self._home:
-            for disk in disks:
-                disk.mount.mkdir(parents=True)
-                disk.source.mkdir()
-            return
-        starts = [asyncio.to_thread(disk.start) for disk in disks]
+        starts = [asyncio.to_thread(host.make_disk) for host in self.hosts.values()]
         for outcome in await asyncio.gather(*starts, return_exceptions=True):
             if isinstance(outcome, BaseException):
                 raise outcome
-
-    def _start_resolver(self, site: Site, namespaces: Sequence[NetworkNamespace]) -> None:
-        resolver = Resolver(zone_of(site.containers, site.addresses))
-        for namespace in namespaces:
-            with namespace.entered():
-                resolver.listen(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
-        self._undo.enter_context(resolver.serving())
 
     def _data_of(self, node: str) -> str:
         return str(self._directory / "nodes" / node / "data")
@@ -219,19 +221,6 @@ class IsolatedHosts:
         namespace = NetworkNamespace()
         self._undo.callback(namespace.close)
         return namespace
-
-    def _enter(self, hub: NetworkNamespace) -> None:
-        """Move this thread into `hub` until `close`, and so the threads of `asyncio.to_thread`."""
-        entered = ExitStack()
-        entered.enter_context(hub.entered())
-        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor())
-        thread = threading.get_ident()
-
-        def leave() -> None:
-            if threading.get_ident() == thread:
-                entered.close()
-
-        self._undo.callback(leave)
 
 
 class _Unrecorded(ChangeLog):

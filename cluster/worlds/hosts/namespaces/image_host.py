@@ -15,6 +15,7 @@ from cluster.worlds.disks.mounted.messages import LostWork
 from cluster.worlds.hosts.namespaces.host import IsolatedHost
 from cluster.worlds.hosts.namespaces.orders import BOOT_ID
 from cluster.worlds.hosts.namespaces.process import Program
+from cluster.worlds.images.container_changes import Changes
 from cluster.worlds.images.node_files import NodeFiles, Site, filled
 
 if TYPE_CHECKING:
@@ -29,7 +30,10 @@ class ImageHost(IsolatedHost):
 
     def fill(self, site: Site) -> None:
         """Give the disk the files of the image. Raises WorldFailed."""
-        self.files = filled(self.name, site, self.disk.source)
+        self.files = filled(self.name, site, self.disk.source, self.real_files)
+
+    def container_changes(self) -> Changes:
+        return self.files.changed_programs()
 
     def expect_assertions(self) -> Path:
         return Path("/", MOUNTED_FILE)
@@ -76,10 +80,13 @@ class ImageHost(IsolatedHost):
     def _order(
         self, command: Sequence[str], environment: Mapping[str, str], *, is_hook: bool
     ) -> Order:
-        container = self.files.container
+        container, entry = self.files.container, self.files.entry()
+        binds = [(str(self._boot_file), BOOT_ID)]
+        if self.real_files == self.disk.mount:  # only a mount point can become the root folder
+            binds.append((entry["root"], entry["root"]))
         return {
             "host": container.names[0],
-            "binds": [(str(self._boot_file), BOOT_ID)],
+            "binds": binds,
             "shared_memory": False,
             "short": "",
             "user": None,
@@ -92,5 +99,5 @@ class ImageHost(IsolatedHost):
             "command": [*command],
             "is_hook": is_hook,
             "environment": {**container.environment, **environment},
-            "entry": self.files.entry(),
+            "entry": entry,
         }

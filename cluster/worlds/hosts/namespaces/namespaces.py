@@ -23,6 +23,7 @@ DEVICE = "eth0"
 """The network device of every host."""
 BRIDGE_ADDRESS = "10.77.0.254"
 """Where the harness is, as the hosts see it."""
+_BRIDGE = IPv4Interface(f"{BRIDGE_ADDRESS}/24")
 _HOSTS_MAX = 250
 _OWN = "/proc/thread-self/ns/net"
 _CLONE_NEWNET = 0x40000000
@@ -33,17 +34,11 @@ _TCP = {"tcp_rto_max_ms": "1600", "tcp_retries2": "255", "tcp_syn_retries": "80"
 
 
 class NetworkNamespace:
-    """A new network namespace."""
+    """A network namespace that this process holds."""
 
-    def __init__(self) -> None:
-        """Create it. Raises WorldFailed."""
-        own = _open_own()
-        try:
-            _call("unshare", _CLONE_NEWNET)
-            self._descriptor = _open_own()
-            _call("setns", own, _CLONE_NEWNET)
-        finally:
-            os.close(own)
+    def __init__(self, existing: str = "") -> None:
+        """Create one, or take that at the path `existing`. Raises WorldFailed."""
+        self._descriptor = os.open(existing, os.O_RDONLY) if existing else _open_new()
         self.path = f"/proc/{os.getpid()}/fd/{self._descriptor}"
         """A name for programs such as nsenter, valid until `close`."""
 
@@ -73,7 +68,7 @@ class NetworkNamespace:
 
 def bridge_for(containers: Mapping[str, Container]) -> IPv4Interface:
     """Return the address of the harness with the subnet of the run."""
-    return IPv4Interface(gateway_of(containers) or f"{BRIDGE_ADDRESS}/24")
+    return IPv4Interface(gateway_of(containers) or _BRIDGE)
 
 
 def addresses(names: tuple[str, ...], containers: Mapping[str, Container] = {}) -> dict[str, str]:
@@ -91,13 +86,12 @@ def mac_address_of(address: str) -> str:
 def join(
     hub: NetworkNamespace,
     hosts: Mapping[str, tuple[NetworkNamespace, str]],
-    containers: Mapping[str, Container] = {},
+    bridge: IPv4Interface = _BRIDGE,
 ) -> None:
-    """Make a bridge in `hub`, and a link from it to each host (namespace, address).
+    """Make a `bridge` in `hub`, and a link from it to each host (namespace, address).
 
     Devices get no IPv6 addresses, whose upkeep would count as traffic between the nodes.
     """
-    bridge = bridge_for(containers)
     lines = ["link set lo up", "link add br0 type bridge", "link set br0 addrgenmode none"]
     for number, (namespace, _) in enumerate(hosts.values()):
         port = f"port{number}"
@@ -123,6 +117,17 @@ def join(
 def _run_ip(namespace: NetworkNamespace, lines: list[str]) -> None:
     with namespace.entered():
         LocalRunner()(["ip", "-batch", "-"], "\n".join([*lines, ""]))
+
+
+def _open_new() -> int:
+    own = _open_own()
+    try:
+        _call("unshare", _CLONE_NEWNET)
+        new = _open_own()
+        _call("setns", own, _CLONE_NEWNET)
+    finally:
+        os.close(own)
+    return new
 
 
 def _open_own() -> int:

@@ -45,6 +45,8 @@ from cluster.worlds.file_tree import entries_below, is_folder
 from cluster.worlds.hosts.namespaces.process import RunningProgram
 from cluster.worlds.hosts.namespaces.program_clock import ProgramClock
 from cluster.worlds.hosts.namespaces.unprivileged import exists_here
+from cluster.worlds.hosts.recorded_folder import RecordedFolder
+from cluster.worlds.images.container_changes import Changes
 from cluster.worlds.images.node_files import NodeFiles
 from cluster.worlds.linux.limits import limit_open_files
 from cluster.worlds.linux.process_tree import ProcessFacts, read_processes, victims_among
@@ -100,6 +102,7 @@ class ProgramHost(ABC):
         self.log = folder / "node.log"
         self.disk = PowerDisk(folder / "disk", folder / "data", name_rule=name_rule, zeros=zeros)
         self._written = WrittenFiles(folder, folder / "disk" / "files")
+        self.recorded_folder: RecordedFolder | None = None
         self.files: NodeFiles | None = None
         """Those of its container, if it is a node of a compose file."""
         self.struck: list[Struck] = []
@@ -150,6 +153,26 @@ class ProgramHost(ABC):
     ) -> RunningProgram:
         """Start a command in the container of the running program, as ``docker exec`` does."""
         raise WorldFailed(f"{self.name} has no container")
+
+    @property
+    def real_files(self) -> Path:
+        """The files of its disk, behind the mount."""
+        return self.disk.source / "files"
+
+    def make_disk(self) -> None:
+        """Mount the disk. Raises WorldMissing and WorldFailed."""
+        self.disk.start()
+        if self.recorded_folder is not None:
+            self.recorded_folder.start()
+
+    def record_folder_at(self, mount: Path) -> None:
+        """Let `make_disk` mount a `RecordedFolder` too. `folder` must lead to `mount`."""
+        self.recorded_folder = RecordedFolder(self.log.parent, mount)
+        self._written = WrittenFiles(mount, self.real_files)
+
+    def container_changes(self) -> Changes | None:
+        """Return what its container keeps beside the disk; None if there is none to look into."""
+        return None
 
     def write(self, name: str, text: str) -> Path:
         """Write a file that programs can read into `folder`."""
@@ -463,6 +486,8 @@ class ProgramHost(ABC):
                 self._exit_code = program.wait(_KILLED_S)
             self._gone.set()
         self._limit_group(None, Limits())
+        if self.recorded_folder is not None:
+            self.recorded_folder.close()
         self.disk.close()
         self.folder = self.log.parent
         self.data = self.folder / "data"

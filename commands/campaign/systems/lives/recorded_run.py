@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.decoding import prepared
+from cluster.systems.compose.deployment import containers_of
 from cluster.worlds.log_times import LOG, TIMES, LogTimes
 from cluster.worlds.system.recorded_world import RecordedWorld
 from commands.campaign.judge.run_record import record_of
@@ -47,7 +48,10 @@ class RecordedRun:
         return self._judge(replace(self._plan, test=test)).results
 
     def _carry_out(self, run: ResolvedRun, folder: RunFolder, opened: str) -> Finished:
-        world = real_world(run, folder.path, opened=opened, make=RecordedWorld)
+        has_folders = not containers_of(run.system)
+        world = real_world(
+            run, folder.path, opened=opened, make=RecordedWorld, records_folders=has_folders
+        )
         assert isinstance(world, RecordedWorld)
         self._plan, observed, seen = observe_in_real_time(run, folder, lambda: world)
         if world.disks and not observed.is_cut_off:
@@ -58,13 +62,14 @@ class RecordedRun:
 
 def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes: Path) -> Life:
     history, began_ns = observed.journal.operations, observed.began_ns
-    for disk in world.disks.values():
+    for disk in (*world.disks.values(), *world.folders.values()):
         operations = disk.recording.operations
         operations[:] = [replace(one, at_ns=one.at_ns - began_ns) for one in operations]
     cut_ns = min(disk.cut.at_ns for disk in world.disks.values()) - began_ns
     return Life(
         scenario=scenario,
         disks=world.disks,
+        folders=world.folders,
         history=history,
         trace=observed.trace,
         stages=stages_in(history, observed.trace, cut_ns),

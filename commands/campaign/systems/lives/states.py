@@ -21,6 +21,7 @@ from cluster.worlds.disks.crash_images.crash_states import further_states, parti
 from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
+from cluster.worlds.hosts.recorded_folder import PASSED_ON
 from cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
 from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, Kind, Seen
 from commands.campaign.project.keeping import Used
@@ -56,9 +57,12 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def digest(self) -> int:
-        """Equal for states with the same disks, boots, members and answers, within one process."""
+        """Equal for states with the same files, boots, members and answers, within one process."""
         nodes = self.cluster.nodes.values()
-        parts = [(node.disk.digest, node.boot_id, node.membership) for node in nodes]
+        parts = [
+            (node.disk.digest, node.folder.digest, len(node.given), node.boot_id, node.membership)
+            for node in nodes
+        ]
         return hash((*parts, sum(event.type == "ok" for event in self.history)))
 
 
@@ -97,11 +101,17 @@ def crash_at(life: Life, moment: Moment, kind: str, loss: Loss, draw: int = 0) -
 def build_states(life: Life, crashes: Sequence[Crash]) -> list[ClusterState]:
     """Return the state of each crash. One pass builds all, since disks are slow to go back."""
     disks = life.replayed_disks()
-    built = {crash: _state(life, disks, crash) for crash in sorted(crashes)}
+    folders = {
+        node: ReplayedDisk(folder.recording, folder.read, ext4=True)
+        for node, folder in life.folders.items()
+    }
+    built = {crash: _state(life, disks, folders, crash) for crash in sorted(crashes)}
     return [built[crash] for crash in crashes]
 
 
-def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> ClusterState:
+def _state(
+    life: Life, disks: Mapping[str, ReplayedDisk], folders: Mapping[str, ReplayedDisk], crash: Crash
+) -> ClusterState:
     at_ns = crash.at_ns
     losses = {node: _loss_at(disk, node, crash) for node, disk in disks.items()}
     images = {node: image_of(disk, losses[node]).copy() for node, disk in disks.items()}
@@ -121,12 +131,12 @@ def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> Clust
     nodes = {
         node: CrashedNode(
             disk=image,
-            folder=setup.folders[node],
+            folder=_folder_at(folders[node], at_ns) if folders else setup.folders[node],
             log=_last_lines(life.logs[node], at_ns) if node in life.logs else "",
             boot_id=life.boot_ids[node] if crash.loss == "kill" else "",
             membership=life.membership(node, at_ns),
             has_rejoined=life.has_rejoined(node, at_ns),
-        )
+        ).without_given(setup.given.get(node, {}))
         for node, image in images.items()
     }
     cluster = CrashedCluster(
@@ -134,6 +144,7 @@ def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> Clust
         nodes=nodes,
         trace=trace,
         home=life.home,
+        addresses=setup.addresses,
         attributes=setup.attributes,
         methods=life.methods,
         program=life.program,
@@ -156,6 +167,16 @@ def _loss_at(disk: ReplayedDisk, node: str, crash: Crash) -> CrashState:
         if parts:
             return parts[crash.draw % len(parts)][1]
     return CrashState(point)
+
+
+def _folder_at(folder: ReplayedDisk, at_ns: int) -> Image:
+    """No power loss reaches it, as in a real run."""
+    point = bisect_right(folder.operations, at_ns, key=lambda operation: operation.at_ns)
+    image = image_of(folder, CrashState(point)).copy()
+    for name in PASSED_ON:
+        for entries in (image.folders, image.links, image.modified_ns, image.owners):
+            entries.pop(name, None)
+    return image
 
 
 def _around(disk: ReplayedDisk, image: Image) -> AroundCrash:

@@ -1,8 +1,8 @@
 """The crash state from which a stored run has begun, as it was before any node started on it.
 
 RUN/state/state.json          all but the files, the history and the trace, which the run has
-          <node>/data/        its disk
-          <node>/prepared/    the other files in its folder
+          <node>/data/        its disk; of a container without the files that it was given
+          <node>/prepared/    the other files in its folder, or those that its container has changed
 """
 
 from __future__ import annotations
@@ -37,6 +37,8 @@ class _Files(msgspec.Struct, frozen=True):
     mode: int
     folders: dict[str, int]
     modified_ns: dict[str, int]
+    owners: dict[str, tuple[int, int]] = {}
+    file_modes: dict[str, int] = {}
 
 
 class _Stored(msgspec.Struct, frozen=True):
@@ -56,8 +58,11 @@ def write_state(state: ClusterState, run: RunFolder, secrets: Secrets) -> None:
         for field, folder in _IMAGES.items():
             image = stored.nodes[name].pop(field)
             (path := run.path / _FOLDER / name / folder).mkdir(parents=True)
-            write_image(image, str(path))
-            stored.files[f"{name}/{folder}"] = _Files(image.mode, image.folders, image.modified_ns)
+            write_image(replace(image, owners={}), str(path))
+            modes = {file: mode for file, (_, mode, _) in image.files.items()}
+            stored.files[f"{name}/{folder}"] = _Files(
+                image.mode, image.folders, image.modified_ns, image.owners, modes
+            )
     # Unlike msgspec, this keeps file names that are no UTF-8.
     (run.path / _FOLDER / "state.json").write_text(json.dumps(stored, default=asdict), "ascii")
     mask_folder(run.path, secrets, [_FOLDER])
@@ -87,7 +92,12 @@ def _node(top: Path, name: str, stored: _Stored) -> CrashedNode:
     fields = dict(stored.nodes[name])
     for field, folder in _IMAGES.items():
         path, files = top / name / folder, stored.files[f"{name}/{folder}"]
-        is_empty = not path.exists() and files.modified_ns.keys() <= files.folders.keys()
+        expected = files.modified_ns.keys() - files.folders.keys() - {*fields.get("given", ())}
+        is_empty = not path.exists() and not expected
         image = Image() if is_empty else read_image(str(path))
-        fields[field] = replace(image, **asdict(files))
+        about = asdict(files)
+        for file, mode in about.pop("file_modes").items():
+            number, _, content = image.files[file]
+            image.files[file] = number, mode, content
+        fields[field] = replace(image, **about)
     return CrashedNode(**fields)

@@ -1,0 +1,46 @@
+"""Reads what a container has changed outside its mounts, and gives that to a new container."""
+
+from __future__ import annotations
+
+import io
+import tarfile
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from cluster.worlds.disks.crash_images.image_files import read_image
+from cluster.worlds.hosts.docker.waits import waiting_for_docker
+from cluster.worlds.images.container_changes import Changes
+
+if TYPE_CHECKING:
+    from docker.models.containers import Container
+
+_REMOVED = 2
+"""The kind of such a change in Docker's list."""
+
+
+def changes_of(container: Container, pid: int, mounted: Sequence[str]) -> Changes:
+    """Return those of a running `container`, without the places at which something is `mounted`."""
+    with waiting_for_docker("list the changed files of a container"):
+        kinds = {one["Path"]: one["Kind"] for one in container.diff() or ()}
+
+    def is_mount_point(path: str) -> bool:
+        """The folders on the way to one count too, since Docker makes them."""
+        within = (f"{path}/".startswith(f"{one}/") for one in mounted)
+        return any(within) or any(one.startswith(f"{path}/") for one in mounted)
+
+    own = {path[1:]: kind for path, kind in kinds.items() if not is_mount_point(path)}
+    present = [path for path, kind in own.items() if kind != _REMOVED]
+    above = {str(folder) for path in present for folder in Path(path).parents[:-1]}
+    files = read_image(f"/proc/{pid}/root", only={*present, *above})
+    return Changes(files, sorted(own.keys() - {*present}))
+
+
+def put_changes(container: Container, folder: Path) -> None:
+    """Copy what is in `folder`, if anything, to the root of a `container` that has not started."""
+    if entries := sorted(folder.glob("*")):
+        packed = io.BytesIO()
+        with tarfile.open(fileobj=packed, mode="w") as archive:
+            for entry in entries:
+                archive.add(entry, entry.name)
+        container.put_archive("/", packed.getvalue())

@@ -1,0 +1,42 @@
+"""What a container has changed of its image, where its node's disk does not reach. Pure.
+
+No recording sees these files. A crash state gets them as they were when the load began, which is
+right only if nothing that counts has changed since.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from cluster.worlds.disks.crash_images.losses import Image
+from cluster.worlds.disks.file_roles import SAMPLE_BYTES, is_diagnostic, is_named_as_scratch
+
+
+class Changes(msgspec.Struct, frozen=True):
+    """Each path is that in the container, without the leading slash."""
+
+    files: Image
+    removed: list[str]
+
+
+def not_rebuilt(first: Changes, last: Changes) -> list[str]:
+    """Return the paths at which a container with the `first` changes may differ from the real one,
+    which has ended with the `last`.
+    """
+    before, after = _entries(first.files), _entries(last.files)
+    changed = {path for path, _ in before.items() ^ after.items()}
+    changed -= {path for path in changed if _holds_messages(path, last.files, first.files)}
+    paths = {*changed, *first.removed, *last.removed}
+    return sorted(f"/{path}" for path in paths if not is_named_as_scratch(f"/{path}"))
+
+
+def _entries(image: Image) -> dict[str, object]:
+    return {**image.links, **{path: file[2].digest for path, file in image.files.items()}}
+
+
+def _holds_messages(path: str, *images: Image) -> bool:
+    content = next((image.files[path][2] for image in images if path in image.files), None)
+    if content is None:
+        return False
+    pieces = content.pieces((0, min(content.size, SAMPLE_BYTES)))
+    return is_diagnostic(path, b"".join(data for _, _, data in pieces))
