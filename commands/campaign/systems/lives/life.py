@@ -49,6 +49,7 @@ class Life(msgspec.Struct, frozen=True, kw_only=True):
 
     scenario: Scenario
     disks: dict[str, Streamed]
+    folders: dict[str, Streamed] = {}
     history: list[Operation]
     trace: list[Event]
     stages: list[Stage]
