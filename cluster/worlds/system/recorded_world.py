@@ -22,6 +22,7 @@ from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.mounted.power_disk import PowerDisk
 from cluster.worlds.disks.mounted.stream import Cut, Streamed, read_stream
+from cluster.worlds.disks.mounted.writeback import Writeback
 from cluster.worlds.disks.written_files import IN_FOLDER
 from cluster.worlds.images.container_changes import Changes, not_rebuilt
 from cluster.worlds.system.node import NodeSlot
@@ -55,6 +56,7 @@ class RecordedWorld(SystemWorld):
         """Both are empty until the run is over."""
         self.obstacle = ""
         """Why no true state can be built from these."""
+        self.writeback = Writeback(self.system.files_without_data)
         self._files = ExitStack()
         self._streams: dict[PowerDisk, IO[bytes]] = {}
         self._first_attributes = _plain_attributes(self.system)
@@ -79,6 +81,7 @@ class RecordedWorld(SystemWorld):
             self.home = str(host.folder.parent)
             if not host.folder.parent.is_symlink():
                 self.obstacle = "the folders of the nodes cannot get a link in /tmp"
+        self.writeback.begin()
         self._note_setup()
 
     async def launch(self, nodes: Sequence[str], **changes: Any) -> None:
@@ -97,6 +100,7 @@ class RecordedWorld(SystemWorld):
         return await super().remove_member(node, timeout_ns)
 
     async def down(self) -> None:
+        await asyncio.to_thread(self.writeback.end)
         ended = self.nodes if self.effects.complete else ()
         for node in ended:
             if node not in self._cuts:
@@ -116,7 +120,7 @@ class RecordedWorld(SystemWorld):
     async def _record_disk(self, disk: PowerDisk) -> None:
         # These files have no names, so not even ``kill -9`` leaves them behind.
         self._streams[disk] = self._files.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - `run` closes it
-        await asyncio.to_thread(disk.record, self._streams[disk])
+        await asyncio.to_thread(self.writeback.record, disk, self._streams[disk])
 
     def _note_setup(self) -> None:
         hosts = self._hosts.hosts
@@ -159,11 +163,6 @@ class RecordedWorld(SystemWorld):
             wrong += _wrong_files(folder, host.folder, is_pruned=True)
             if folder.cut.reason and folder.cut.at_ns < cut.at_ns:
                 cut = Cut(folder.cut.at_ns, f"{folder.cut.reason} in its folder")
-            if mapped := [one.path for one in folder.recording.operations if one.mapped]:
-                self.obstacle = (
-                    f"{node} writes {IN_FOLDER}{legible(mapped[0])} through memory, "
-                    "which is not on its disk; keep it in the node's data"
-                )
             if (written := _first_write(folder)) and not _first_write(disk):
                 self.obstacle = (
                     f"{node} writes {IN_FOLDER}{written}, which is not on its disk, "
