@@ -20,7 +20,8 @@ from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.file_kinds import kind_of_path
 from cluster.worlds.disks.mounted.spans import Span
 from cluster.worlds.disks.mounted.stream import Streamed
-from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
+from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Recording
+from cluster.worlds.disks.written_files import IN_FOLDER
 from cluster.worlds.log_times import LogTimes
 from cluster.worlds.system.recorded_world import Setup
 from cluster.worlds.system.resumed_world import Membership
@@ -31,7 +32,7 @@ from harness.checkers.run.episode_facts import INSTALLED
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import Scenario
 from nemesis.episodes.course import STUCK
-from nemesis.episodes.life import CATCHING_UP, NEW_MEMBER, STAGE
+from nemesis.episodes.life import CATCHING_UP, NEW_MEMBER, STAGE, UNDER_LOAD
 
 _EFFECTS: Final = ("maintenance ", "members removed", "writes without a node")
 """The counts of an episode that show that it has done its job."""
@@ -143,13 +144,25 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         later = latest_within(self._complete_times, (wanted_ns, end_ns - 1))
         return later if earlier is None else earlier
 
+    def data_in_folder(self) -> str:
+        """Return a file beside its disk that a node syncs while it only serves its clients."""
+        load = next((stage for stage in self.stages if stage.name == UNDER_LOAD), None)
+        for folder in self.folders.values() if load else ():
+            for one in folder.recording.operations:
+                if one.kind == "fsync" and one.path and self.stage_at(one.at_ns) is load:
+                    return IN_FOLDER + kind_of_path(legible(one.path))
+        return ""
+
+    def _recordings(self) -> list[Recording]:
+        return [one.recording for one in (*self.disks.values(), *self.folders.values())]
+
     @cached_property
     def _complete_times(self) -> list[Span]:
-        return complete_times((disk.recording for disk in self.disks.values()), self.rounds)
+        return complete_times(self._recordings(), self.rounds)
 
     @cached_property
     def _busiest_mapped_file(self) -> str:
-        changes = (one for disk in self.disks.values() for one in mapped_changes(disk.recording))
+        changes = (one for recording in self._recordings() for one in mapped_changes(recording))
         paths = Counter(one.path for one in changes if one.path)
         return kind_of_path(legible(paths.most_common(1)[0][0])) if paths else "a removed file"
 

@@ -172,6 +172,9 @@ class Survey:
     def _control_of(self, life: Life) -> Crash | None:
         """Note the gaps of `life`, and return its control if it can have states."""
         obstacle = life.obstacle
+        if (beside := life.data_in_folder()) and not obstacle:
+            lack = f"no crash state is aimed at {beside}, or loses a write to it"
+            self._gaps[f"{lack}: keep it in the node's data"] = None
         if life.mapped_file():
             mapped = life.why_no_kill()
             self._losses = tuple(loss for loss in self._losses if loss != "kill")
