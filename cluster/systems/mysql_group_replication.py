@@ -117,6 +117,10 @@ class MySQLGroupReplication(MySQL):
             raise TimeoutError(late + said) from None
         await asyncio.to_thread(super().setup, [await asyncio.to_thread(_primary, nodes[0])])
 
+    async def recover(self, nodes: Sequence[Node]) -> None:  # type: ignore[override]
+        """A crash state begins without `setup`, and needs the operator too."""
+        self._operator = self._operator or asyncio.create_task(_operate(nodes, {}))
+
     def leader(self, nodes: Sequence[Node]) -> str:
         for node in nodes:
             with suppress(Exception):  # it is down, or in no group
