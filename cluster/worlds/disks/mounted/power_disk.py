@@ -263,6 +263,10 @@ class PowerDisk:
         path, *others = (f"/proc/{os.getpid()}/fd/{one}" for one in (file.fileno(), *pipes))
         self._request(Record(path, others, list(files_without_data)))
 
+    def end_recording(self) -> None:
+        """End that stream now."""
+        self._request(Record(""))
+
     def arm(self, crash: DiskCrash | None) -> int:
         """Hold the program at an operation, see `next_strike`; None: disarm. Return the number of
         strikes so far, with one that is not reported yet.
