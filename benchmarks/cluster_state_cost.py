@@ -1,20 +1,27 @@
 """What a crash state of a cluster costs, beside the least that anything could do with it.
 
     sudo python benchmarks/cluster_state_cost.py [--system etcd] [--states 30]
+    sudo python benchmarks/cluster_state_cost.py --habits [A,B+C] [--states 5]
 
 It records one life, and tries the same states in two ways, in turns. *Judged* is the way of a
 search. *Bare* writes the disks to memory, starts the programs on one loopback device, and waits
 until they have a leader and agree: no isolation, history, reads or write. The figures are the
 processor time of the whole machine, which must be idle.
+
+``--habits`` gives the example store each habit of tests/support/habits, and then all that fit
+together. It prints the seconds that a judged state takes by the clock. Their median may be 1.5
+times that of the plain store, plus the habit's own delay; otherwise the exit code is 1.
 """
 
 from __future__ import annotations
 
 import argparse
 import asyncio
+import runpy
 import subprocess
 import sys
 import tempfile
+import time
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from statistics import fmean, median
@@ -38,6 +45,9 @@ from harness.scenario import Scenario  # noqa: E402
 from harness.store import RunFolder  # noqa: E402
 
 NEW_NETWORK_AND_MOUNTS = 0x40020000
+PRELOAD = ["commands.campaign.search.many_seeds", *OF_REAL_RUNS]
+WITH_HABITS = str(ROOT / "tests/support/habits/system.py")
+RATIO_MAX = 1.5
 
 
 def busy_s() -> float:
@@ -94,23 +104,24 @@ async def agreement(system: System, nodes: list[Node]) -> None:
                 return
 
 
-def main() -> None:
-    """Print the mean and the median of each way."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--system", default="etcd")
-    parser.add_argument("--states", type=int, default=30)
-    given = parser.parse_args()
-    subject, recorded, survey = subject_of(given.system), RecordedRun(), Survey(power=False)
+def survey_of(system: str, *, power: bool, **options: object) -> Survey:
+    """Record one life, and return the survey of its states."""
+    subject, recorded, survey = subject_of(system), RecordedRun(), Survey(power=power)
     size = subject.usual_size("local")
-    scenario = Scenario(workload="append", system=given.system, world="local", **size)
+    scenario = Scenario(workload="append", system=system, world="local", options=options, **size)
     with tempfile.TemporaryDirectory() as folder:
         life = subject.searching.lives(scenario, ["append"]).scenario(0, seed=1)
         recorded.execute(life, RunFolder(Path(folder)))
     survey.take(recorded.life)
+    return survey
+
+
+def beside_bare(system: str, states: int) -> None:
+    """Print the mean and the median of each way."""
+    survey = survey_of(system, power=False)
     costs_s = {bare: [], judged: []}
-    preload = ["commands.campaign.search.many_seeds", *OF_REAL_RUNS]
-    with closing(Processes(1, preload, reuse=False)) as executor:
-        while len(costs_s[bare]) < given.states and (order := survey.next_order()):
+    with closing(Processes(1, PRELOAD, reuse=False)) as executor:
+        while len(costs_s[bare]) < states and (order := survey.next_order()):
             for way, costs in costs_s.items():
                 before_s = busy_s()
                 [record] = executor.map(way, [order])
@@ -122,5 +133,56 @@ def main() -> None:
     print(f"ratio of the means: {fmean(costs_s[judged]) / fmean(costs_s[bare]):.2f}")
 
 
+def timed_states(habit: str, states: int) -> tuple[list[float], list[str]]:
+    """Return the seconds of each state of a store with this habit, and what was amiss."""
+    survey = survey_of(WITH_HABITS, power=True, habit=habit, snapshot_every=50)
+    seconds, amiss = [], []
+    with closing(Processes(1, PRELOAD, reuse=False)) as executor:
+        while len(seconds) < states and (order := survey.next_order()):
+            began_s = time.monotonic()
+            [record] = executor.map(judged, [order])
+            if order.goals:
+                seconds.append(time.monotonic() - began_s)
+            if record.outcome != "passed":
+                amiss.append(f"{record.outcome}: {record.what}")
+            survey.learn(record)
+    return seconds, [*dict.fromkeys(amiss), *survey.gaps]
+
+
+def beside_plain(asked: str, states: int) -> bool:
+    """Print a row for each habit; return whether all its states pass in their time."""
+    suite = runpy.run_path(WITH_HABITS)
+    plain_s, are_right = 0.0, []
+    for habit in ["Server", *(asked.split(",") if asked else suite["WITH_STATES"])]:
+        seconds, amiss = timed_states(habit, states)
+        if not seconds:
+            print(f"{habit:20}no states; {'; '.join(amiss)}", flush=True)
+            if not plain_s:
+                return False
+            are_right.append(False)
+            continue
+        plain_s = plain_s or median(seconds)
+        limit_s = RATIO_MAX * plain_s + suite["delay_s"](habit)
+        amiss += ["too slow"] if median(seconds) > limit_s else []
+        figures = f"median {median(seconds):.1f} s of at most {limit_s:.1f} s"
+        longest = f"longest of {len(seconds)}: {max(seconds):.1f} s"
+        print(f"{habit:20}{'; '.join([figures, longest, *amiss])}", flush=True)
+        are_right.append(not amiss)
+    return all(are_right)
+
+
+def main() -> int:
+    """Make one of the two comparisons."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--system", default="etcd")
+    parser.add_argument("--habits", nargs="?", const="", help="these, or else all")
+    parser.add_argument("--states", type=int, help="by default 30, or 5 for each habit")
+    given = parser.parse_args()
+    if given.habits is not None:
+        return 0 if beside_plain(given.habits, given.states or 5) else 1
+    beside_bare(given.system, given.states or 30)
+    return 0
+
+
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

@@ -1,7 +1,7 @@
 """Published bugs of released databases, searched with nothing but the name of the system.
 
     python benchmarks/published_bugs.py --programs DIR [--only etcd-3.5.1] [--searches 3]
-        [--budget 300] [--controls] [-- OPTIONS]
+        [--bugs 11613,10219] [--budget 300] [--controls] [-- OPTIONS]
 
 DIR has a folder for each release in `RELEASES`, with its programs in ``bin``, or with its Python
 package. A release without a folder is left out. A finding counts only if it shows the published
@@ -39,11 +39,18 @@ class Failure:
     checkers: frozenset[str]
     words: str
     faults: str
+    left_a_defragmentation: bool
+    """Whether a crash has left the temporary database of one on a disk."""
 
     @property
     def lost_a_write(self) -> bool:
         """Whether clients missed something that was acknowledged."""
         return bool(self.checkers & {"set", "linearizable", "isolation", "counter"})
+
+    @property
+    def has_other_data(self) -> bool:
+        """Whether a node or a client has seen wrong data, and no node has panicked."""
+        return bool(self.checkers & {"nodes", "keys"}) and not self.checkers & {"log", "errors"}
 
     @property
     def is_ahead(self) -> bool:
@@ -68,6 +75,8 @@ SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
         and not re.search("defragment|compact", run.faults)
     ),
     "etcd #14685": lambda run: run.is_ahead and "defragment" in run.faults,
+    "etcd #10219": lambda run: bool(re.search(r"state\.commit \d+ is out of range", run.words)),
+    "etcd #11613": lambda run: run.left_a_defragmentation and run.has_other_data,
     "etcd #17780": lambda run: (
         "compact" in run.faults
         and not run.lost_a_write
@@ -88,7 +97,8 @@ SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
 }
 
 RELEASES = {
-    "etcd-3.4.3": ("etcd", ["etcd #14370"]),
+    "etcd-3.4.3": ("etcd", ["etcd #14370", "etcd #11613"]),
+    "etcd-3.4.7": ("etcd", ["etcd #10219"]),
     "etcd-3.5.1": ("etcd", ["etcd #13766", "etcd #14685"]),
     "etcd-3.4.23": ("etcd", ["etcd #17780", "etcd #18089"]),
     "postgresql-12.3": ("postgresql", ["PostgreSQL G2-item"]),
@@ -98,6 +108,7 @@ RELEASES = {
 """Release -> the words after --system, and its bugs."""
 
 CONTROLS = {
+    "etcd-3.4.9": ("etcd", ["etcd #10219", "etcd #11613"]),
     "etcd-3.4.23": ("etcd", ["etcd #14370", "etcd #13766", "etcd #14685"]),
     "postgresql-13.2": ("postgresql", ["PostgreSQL G2-item"]),
     "pysyncobj-0.3.17": ("pysyncobj", ["PySyncObj #201"]),
@@ -111,6 +122,8 @@ def failure_in(run: Path) -> Failure | None:
         results = json.loads((run / "results.json").read_text())
         if results["valid"] is not False:
             return None
+        if results.get("crash_state") and not (run / "state/state.json").exists():
+            return None  # its disks are still being stored
         nodes = tomllib.loads((run / "scenario.toml").read_text())["nodes"]
         lines = (run / "history.jsonl").read_text().splitlines()
     except FileNotFoundError:
@@ -119,7 +132,9 @@ def failure_in(run: Path) -> Failure | None:
     words = "\n".join(found["what"] for found in results["evidence"])
     faults = "\n".join(line for line in lines if '"f":"episode"' in line)
     faults += "\nsnapshots" if any(run.glob("nodes/*/data/dump")) else ""
-    return Failure(nodes, frozenset(checkers), words, faults)
+    in_state = any(run.glob("state/**/db.tmp*"))
+    is_struck = bool(re.search(r"arm-disk [^\"]*db\.tmp", faults))
+    return Failure(nodes, frozenset(checkers), words, faults, in_state or is_struck)
 
 
 def search(
@@ -159,15 +174,18 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--programs", type=Path, required=True)
     parser.add_argument("--only", default="")
+    parser.add_argument("--bugs", default="", help="only those with these numbers")
+    parser.add_argument("--every-search", action="store_true", help="also those that cannot decide")
     parser.add_argument("--searches", type=int, default=3)
     parser.add_argument("--budget", default="300")
     parser.add_argument("--controls", action="store_true")
     parser.add_argument("--store", type=Path, default=Path("store/published"))
     parser.add_argument("options", nargs="*", help="more options of the search")
     given = parser.parse_args()
-    for name, (system, bugs) in (CONTROLS if given.controls else RELEASES).items():
+    for name, (system, known) in (CONTROLS if given.controls else RELEASES).items():
         release = given.programs.absolute() / name
-        if not release.is_dir() or name not in (given.only or name).split(","):
+        bugs = [bug for bug in known if bug.endswith(tuple(given.bugs.split(",")))]
+        if not bugs or not release.is_dir() or name not in (given.only or name).split(","):
             continue
         outcomes: Counter[tuple[str, bool]] = Counter()
         for _ in range(given.searches):
@@ -177,7 +195,7 @@ def main() -> None:
                 print(f"{bug:20} {name:18} {found.get(bug, 'not shown')}", flush=True)
             outcomes.update((bug, bug in found) for bug in bugs)
             decided = {bug for (bug, _), count in outcomes.items() if 2 * count > given.searches}
-            if len(decided) == len(bugs) and not given.controls:
+            if len(decided) == len(bugs) and not (given.controls or given.every_search):
                 break
 
 

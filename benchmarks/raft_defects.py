@@ -2,6 +2,7 @@
 
     python benchmarks/raft_defects.py [--only known,further,real,DEFECT,none] [-- MORE OPTIONS]
     python benchmarks/raft_defects.py --aimed [--only DEFECT]
+    python benchmarks/raft_defects.py --habit All [--only DEFECT,none]
 
 The store is examples/raft_store, and each defect is a subclass in raft_store/. The group ``known``
 was known while the search was built. The group ``further`` is retold from public reports, and its
@@ -15,6 +16,9 @@ exit code is 1 unless it passes.
 
 ``--aimed`` searches nothing, and proves that the further defects are real. It runs the episode of
 each in further.toml, which must be invalid with the defect, and valid without it.
+
+``--habit`` gives the store these habits of tests/support/habits too, and two minutes for each
+recovery. It searches only the group ``real``.
 """
 
 import argparse
@@ -37,6 +41,7 @@ GROUPS = {
     for group in ("known", "further", "real")
 }
 DEFECTS = GROUPS["known"] | GROUPS["further"] | GROUPS["real"]
+WITH_HABITS = ROOT / "tests" / "support" / "habits" / "system.py"
 VERDICTS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 
 
@@ -101,11 +106,25 @@ def twin_passes(names: list[str], given: argparse.Namespace) -> bool:
     return all(verdict is True for verdict in verdicts)
 
 
+def with_habits(names: list[str], given: argparse.Namespace, *, twin: bool) -> bool:
+    """Search the store with its habits for each defect; return whether the `twin` passes."""
+    words = ["--system", WITH_HABITS, "-o", f"habit={given.habit}", "-o", "recovery_timeout_s=120"]
+    if names:
+        score({name: [*words, "-o", f"defect={name}"] for name in names}, given)
+    if not twin:
+        return True
+    result = searched("none", words, given, 0, given.budget)
+    waits = result.get("crash_states", {}).get("waited_out")
+    print(f"without a defect: valid={result['valid']}; waited out: {waits or 'nothing'}")
+    return result["valid"] is True and not waits
+
+
 def main() -> int:
     """Search each defect and then the correct store, or run the aimed episodes."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", help="these groups or defects, with none for the correct store")
     parser.add_argument("--aimed", action="store_true", help="run the aimed episodes instead")
+    parser.add_argument("--habit", help="give the store these habits, joined by +")
     add_options(parser, budget="3m", store="store/raft-defects")
     parser.set_defaults(searches=1, long_budget="0")
     given = parser.parse_args()
@@ -116,6 +135,8 @@ def main() -> int:
         group: [name for name in table if group in asked or name in asked]
         for group, table in GROUPS.items()
     }
+    if given.habit:
+        return 0 if with_habits(chosen["real"], given, twin="none" in asked) else 1
     if given.aimed:
         if not chosen["further"]:
             parser.error("only the further defects have aimed episodes")

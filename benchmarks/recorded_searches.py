@@ -17,14 +17,14 @@ _INTERRUPTED = 130
 
 
 def recorded_search(
-    folder: Path, words: Sequence[object], reprise: Path = ROOT / "reprise"
+    folder: Path, words: Sequence[object], reprise: Path = ROOT / "reprise", verb: str = "search"
 ) -> dict[str, Any]:
-    """Return the JSON of ``reprise search`` with these words, and its seconds as ``took_s``.
+    """Return the JSON of ``reprise VERB`` with these words, and its seconds as ``took_s``.
 
     If `folder` has the result of the same command, the search is not made again. So delete the
     folder after a change of the code. A search without a verdict has only an ``error``.
     """
-    command = [str(reprise), "search", *map(str, words), "--json", "--quiet"]
+    command = [str(reprise), verb, *map(str, words), "--json", "--quiet"]
     file = folder / f"search-{sha256(repr(command).encode()).hexdigest()[:12]}.json"
     if not file.exists():
         folder.mkdir(parents=True, exist_ok=True)

@@ -2,6 +2,7 @@
 
     python benchmarks/shipped_searches.py causes [--only etcd,redis] [--budget 3m] [-- --jobs 1]
     python benchmarks/shipped_searches.py pace --beside CHECKOUT [--pairs 3]
+    python benchmarks/shipped_searches.py states [--only etcd,Garage] [--budget 3m]
 
 ``causes`` prints every cause with a run that shows it. Each is a weakness of the system or a false
 alarm of Reprise, and somebody has to find out which.
@@ -11,7 +12,10 @@ faults of their finished seeds. So that both systems stay healthy, disks leave n
 no transactions and etcd no watches. A pair in which a search does not pass is left out, since
 earlier releases then store no totals.
 
-Both can be stopped, and go on from what --store has.
+``states`` tries only crash states, of the stores in `STORES`, and prints a table. The seconds of a
+state include its share of the recordings, with all cores at work.
+
+All can be stopped, and go on from what --store has.
 """
 
 from __future__ import annotations
@@ -20,20 +24,36 @@ import argparse
 import sys
 from pathlib import Path
 from statistics import median
+from typing import Any
 
 from recorded_searches import ROOT, recorded_search
 
 sys.path.insert(0, str(ROOT))
 
 from cluster.systems.catalogue import SHIPPED
+from commands.campaign.project.systems import load_system
+from commands.campaign.systems.options import system_with_options
 from harness.records.cause_groups import signature_of
 from harness.run_result import RunResult
+from harness.scenario import Scenario
 from harness.store import open_run
+from nemesis.catalogue import nemeses_in
 from reports.fault_counts import fault_count
 
 OPTIONS = {"maelstrom": ["set", "-o", f"command=python3 {ROOT}/examples/maelstrom/broadcast.py"]}
 HEALTHY = {"redis": "counter+queue+register+set", "etcd": "append+register+set"}
 SEED_STEP = 1009
+STORES = {
+    "etcd": ["etcd"],
+    "etcd as a compose file": [ROOT / "examples/compose/etcd/compose.yaml"],
+    "NATS": ["nats"],
+    "ZooKeeper": ["zookeeper"],
+    "PySyncObj": ["pysyncobj"],
+    "Vault": [ROOT / "examples/systems/vault.py"],
+    "Garage": [ROOT / "benchmarks/real_stores/garage.py"],
+    "ovsdb": [ROOT / "benchmarks/real_stores/ovsdb.py", "-o", "reads=leader"],
+}
+"""Name -> the words after --system."""
 
 
 def faults_of(summary: dict[str, str]) -> int:
@@ -85,12 +105,48 @@ def pace(given: argparse.Namespace) -> None:
             print(f"{system}: median ratio {median(ratios):.2f}", flush=True)
 
 
+def has_power(words: list[object]) -> bool:
+    """Return whether a search of this system would cut the power."""
+    scenario = Scenario(workload="set", system=str(words[0]), world="local")
+    return "power" in nemeses_in(system_with_options(load_system(scenario.system), scenario).faults)
+
+
+def row_of(found: dict[str, Any], *, power: bool) -> list[str]:
+    """Return the cells that follow the name of a store."""
+    if found["valid"] is None:
+        return ["", "", f"no verdict: {' '.join(found['error'].split())[-300:]}", "", ""]
+    counts = found["crash_states"]
+    losses = [f"{loss}: {count}" for loss, count in counts["losses"].items()]
+    losses += [] if power else ["its `faults` have no `power`"]
+    causes = [f"{group['runs']} x {signature_of(group).words}" for group in found["causes"]]
+    return [
+        f"{counts['states']}, in {counts['kinds_tried']} of {counts['kinds']} kinds",
+        f"{counts['seconds'] / counts['states']:.1f}" if counts["states"] else "",
+        "; ".join([*losses, *counts["gaps"]]),
+        "; ".join(counts["waited_out"]) or "none",
+        "; ".join(causes) or ("none" if found["valid"] is True else f"valid={found['valid']}"),
+    ]
+
+
+def states(given: argparse.Namespace) -> None:
+    """Print a row about the crash states of each store."""
+    print("| Store | States | Seconds a state | Losses | Waits that ran out | Causes |")
+    print("| --- " * 6 + "|")
+    for name in given.only.split(",") if given.only else STORES:
+        words = STORES.get(name, [name])
+        power = has_power(words)
+        words = ["--system", *words, "--phase", "life", *(["--power"] if power else [])]
+        words += ["--budget", given.budget, *given.search]
+        found = recorded_search(given.store / Path(name).name, words, verb="explore")
+        print(f"| {' | '.join([name, *row_of(found, power=power)])} |", flush=True)
+
+
 def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("question", choices=("causes", "pace"))
+    parser.add_argument("question", choices=("causes", "pace", "states"))
     parser.add_argument("--only", default="", help="systems, separated by commas")
-    parser.add_argument("--budget", default="3m", help="of each search for causes")
+    parser.add_argument("--budget", default="3m", help="of each search for causes or states")
     parser.add_argument("--seed", type=int, default=550_000)
     parser.add_argument("--beside", type=Path, help="another checkout")
     parser.add_argument("--pairs", type=int, default=3)
@@ -99,6 +155,8 @@ def main() -> None:
     given = parser.parse_intermixed_args()
     if given.question == "causes":
         causes(given)
+    elif given.question == "states":
+        states(given)
     elif given.beside:
         pace(given)
     else:

@@ -1,5 +1,9 @@
 """Habits that real Raft stores have: the correct ones pass, and the others are told apart."""
 
+import json
+import os
+import runpy
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -8,7 +12,9 @@ import reprise
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-SYSTEM = Path(__file__).parents[1] / "support/habits/system.py"
+ROOT = Path(__file__).parents[2]
+SYSTEM = ROOT / "tests/support/habits/system.py"
+SUITE = runpy.run_path(str(SYSTEM))
 BEHIND = ["kill follower", "await-writes 150", "await-calm"]
 
 
@@ -83,3 +89,42 @@ def test_its_entry_shows_a_node_that_waits_for_all_its_peers(tmp_path, habit):
     is_correct = habit == "Server"
     assert results["valid"] is results["checkers"]["majority"]["valid"] is is_correct
     assert (results["facts"]["restarts_without_minority"] > 0) is is_correct
+
+
+def explored(store, habit, *words):
+    """Return the JSON of a few crash states, from a recording with many snapshots."""
+    command = [ROOT / "reprise", "explore", "--system", SYSTEM, "--phase", "life", "--power"]
+    command += ["-o", f"habit={habit}", "-o", "snapshot_every=50", *words]
+    command += ["--store", store, "--json", "--quiet"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.stdout, done.stderr
+    return json.loads(done.stdout.splitlines()[-1])
+
+
+def with_its_needs(habit):
+    """Only root can run a program as another user."""
+    lacks_root = "AnotherUser" in SUITE["names_in"](habit) and os.geteuid() != 0
+    return pytest.param(habit, marks=pytest.mark.skipif(lacks_root, reason="needs root"))
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize("habit", [*map(with_its_needs, SUITE["WITH_STATES"])])
+def test_the_correct_store_passes_crash_states_with_each_habit(tmp_path, habit):
+    """No loss is left out, and no state waits until its time is over."""
+    found = explored(tmp_path, habit, "--crashes", "6")
+
+    counts = found["crash_states"]
+    assert (found["valid"], found["causes"], counts["gaps"]) == (True, [], [])
+    assert (counts["states"], counts["unknown"]) == (6, 0)
+    assert counts["losses"]["kill"] > 0
+    assert not counts["waited_out"]
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize("habit", sorted({*SUITE["HABITS"]} - {*SUITE["WITH_STATES"]}))
+def test_a_habit_that_rules_out_crash_states_is_named_and_causes_no_alarm(tmp_path, habit):
+    """They would lack its data."""
+    found = explored(tmp_path, habit, "--crashes", "2")
+
+    assert (found["valid"], found["causes"]) == ("unknown", [])
+    assert SUITE["HABITS"][habit]["no_states"] in " ".join(found["crash_states"]["gaps"])

@@ -19,6 +19,7 @@ EXAMPLE = HERE.parents[2] / "examples" / "raft_store"
 DEFECTS = HERE.parents[2] / "benchmarks" / "raft_store"
 HABITS = tomllib.loads((HERE / "habits.toml").read_text())
 ALL = [name for name, habit in HABITS.items() if "apart" not in habit]
+WITH_STATES = [*(name for name, habit in HABITS.items() if "no_states" not in habit), "All"]
 
 example = runpy.run_path(str(EXAMPLE / "system.py"))
 RaftStore, Client, ask = example["RaftStore"], example["Client"], example["ask"]
