@@ -198,6 +198,9 @@ class Survey:
             reason = life.dropped_stages().get(CRASH_OF_ALL, "it was not planned")
             self._block(obstacle or f"the recording lacks the {CRASH_OF_ALL}: {reason}")
             return None
+        if beside := life.data_in_folder():
+            lack = f"no crash state is aimed at {beside}, or loses a write to it"
+            self._gaps[f"{lack}: keep it in the node's data"] = None
         later = (event for event in life.trace if event.at_ns >= stage.begin_ns)
         until_start = takewhile(lambda event: not isinstance(event, Started), later)
         ends_ns = [event.at_ns for event in until_start if isinstance(event, Stopped)]
