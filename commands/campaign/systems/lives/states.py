@@ -64,17 +64,12 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
     def digest(self) -> int:
         """Equal for states with the same files, boots, members and answers, within one process."""
         nodes = self.cluster.nodes.values()
-<<<<<<< HEAD
-        parts = [(node.disk.digest, node.boot_id, node.membership) for node in nodes]
-        answers = sum(event.type == "ok" for event in self.history)
-        return hash((*parts, answers, self.crash.second_life))
-=======
         parts = [
             (node.disk.digest, node.folder.digest, len(node.given), node.boot_id, node.membership)
             for node in nodes
         ]
-        return hash((*parts, sum(event.type == "ok" for event in self.history)))
->>>>>>> containers
+        answers = sum(event.type == "ok" for event in self.history)
+        return hash((*parts, answers, self.crash.second_life))
 
 
 class StateOrder(msgspec.Struct, frozen=True, eq=False):
