@@ -117,12 +117,12 @@ def command(*words):
 
 
 def explored(system, store, *words):
-    """Return the counts of two states that pass."""
-    words = ["--phase", "life", "--power", "--crashes", 2, "--store", store, "--json", *words]
+    """Return the counts of eight states that pass."""
+    words = ["--phase", "life", "--power", "--crashes", 8, "--store", store, "--json", *words]
     done = command("explore", "--system", system, *words)
     assert done.stdout.startswith("VALID"), done.stdout + done.stderr
     counts = json.loads(done.stdout.splitlines()[-1])["crash_states"]
-    assert (counts["states"], counts["unknown"]) == (2, 0)
+    assert (counts["states"], counts["unknown"]) == (8, 0)
     return counts
 
 
@@ -179,9 +179,8 @@ def test_a_state_has_the_folder_the_owners_and_the_address_of_its_moment(tmp_pat
     if world == "docker":  # a container sees only the folder of the system's file
         docker_lab.image()
         copy_code(project := tmp_path / "project")
-        (system := project / "store.py").write_text(
-            f"import runpy\nclass Store(runpy.run_path('{project / HABITS}/system.py')['Habits']): ..."
-        )
+        base = f"runpy.run_path('{project / HABITS}/system.py')['Habits']"
+        (system := project / "store.py").write_text(f"import runpy\nclass Store({base}): ...")
     habit = "RewrittenConfig+AnotherUser+BoundToHost+FormedBySetup"
 
     result = states_of(RESTARTS, system, world, tmp_path / "store", habit=habit)
@@ -198,7 +197,7 @@ def test_a_log_in_the_folder_of_a_node_is_rebuilt_and_named_as_a_gap(tmp_path):
     counts = explored(ROOT / HABITS / "system.py", tmp_path, "-o", "habit=SecondDisk")
 
     [gap] = counts["gaps"]
-    assert gap.startswith("no crash state is aimed at {folder}/own/second/log")
+    assert gap.startswith("no crash state is aimed at {folder}/*/log")
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="it mounts")
