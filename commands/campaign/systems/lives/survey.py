@@ -191,6 +191,9 @@ class Survey:
     def _control_of(self, life: Life) -> Crash | None:
         """Note the gaps of `life`, and return its control if it can have states."""
         obstacle = life.obstacle
+        if (beside := life.data_in_folder()) and not obstacle:
+            lack = f"no crash state is aimed at {beside}, or loses a write to it"
+            self._gaps[f"{lack}: keep it in the node's data"] = None
         if life.mapped_file() and not self._has_power:
             obstacle = obstacle or life.why_no_kill()
         stage = next((stage for stage in life.stages if stage.name == CRASH_OF_ALL), None)
