@@ -117,7 +117,7 @@ class MySQLGroupReplication(MySQL):
             raise TimeoutError(late + said) from None
         await asyncio.to_thread(super().setup, [await asyncio.to_thread(_primary, nodes[0])])
 
-    async def recover(self, nodes: Sequence[Node]) -> None:  # type: ignore[override]
+    async def recover(self, nodes: Sequence[Node]) -> None:
         """A crash state begins without `setup`, and needs the operator too."""
         self._operator = self._operator or asyncio.create_task(_operate(nodes, {}))
 

@@ -75,7 +75,7 @@ class RecordedWorld(SystemWorld):
             await self._record_disk(host.disk)
             if host.recorded_folder:
                 await self._record_disk(host.recorded_folder.disk)
-            if changes := await asyncio.to_thread(host.container_changes):
+            if host.files and (changes := await asyncio.to_thread(host.container_changes)):
                 self._changes[node] = changes
             self.boot_ids[node] = str(host.boot_id)
             self.home = str(host.folder.parent)

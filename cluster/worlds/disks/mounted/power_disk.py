@@ -265,7 +265,7 @@ class PowerDisk:
 
     def end_recording(self) -> None:
         """End that stream now."""
-        self._request(Record(""))
+        self._request(Record("", [], []))
 
     def arm(self, crash: DiskCrash | None) -> int:
         """Hold the program at an operation, see `next_strike`; None: disarm. Return the number of

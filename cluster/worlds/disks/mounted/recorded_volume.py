@@ -221,8 +221,10 @@ class RecordedVolume(Volume):
 
     def _note_attributes(self, path: str) -> None:
         found = self.attributes(path)
-        rights = {"mode": stat.S_IMODE(found.st_mode), "owner": (found.st_uid, found.st_gid)}
-        self._note("chmod", found.st_ino, path, modified_ns=found.st_mtime_ns, **rights)
+        mode, owner = stat.S_IMODE(found.st_mode), (found.st_uid, found.st_gid)
+        self._note(
+            "chmod", found.st_ino, path, mode=mode, owner=owner, modified_ns=found.st_mtime_ns
+        )
 
     def _note_name(self, kind: Kind, inode: int, path: str, **fields: Any) -> None:
         folder_ns = self.attributes(path.rpartition("/")[0]).st_mtime_ns

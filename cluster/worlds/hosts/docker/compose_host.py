@@ -58,6 +58,7 @@ class ComposeHost(ContainerHost):
         return Path("/", MOUNTED_FILE)
 
     def container_changes(self) -> Changes | None:
+        """Return what its container keeps outside its volumes; None unless it runs."""
         if self._newest is None or not self.is_running:
             return None
         mounted = [target for _, target, _ in self._mounts()]

@@ -22,7 +22,7 @@ _REMOVED = 2
 def changes_of(container: Container, pid: int, mounted: Sequence[str]) -> Changes:
     """Return those of a running `container`, without the places at which something is `mounted`."""
     with waiting_for_docker("list the changed files of a container"):
-        kinds = {one["Path"]: one["Kind"] for one in container.diff() or ()}
+        kinds = {str(one["Path"]): one["Kind"] for one in container.diff() or ()}
 
     def is_mount_point(path: str) -> bool:
         """The folders on the way to one count too, since Docker makes them."""

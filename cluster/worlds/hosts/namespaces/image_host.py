@@ -33,6 +33,7 @@ class ImageHost(IsolatedHost):
         self.files = filled(self.name, site, self.disk.source, self.real_files)
 
     def container_changes(self) -> Changes:
+        """Return what its container keeps beside the disk."""
         return self.files.changed_programs()
 
     def expect_assertions(self) -> Path:

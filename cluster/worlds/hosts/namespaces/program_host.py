@@ -46,7 +46,6 @@ from cluster.worlds.hosts.namespaces.process import RunningProgram
 from cluster.worlds.hosts.namespaces.program_clock import ProgramClock
 from cluster.worlds.hosts.namespaces.unprivileged import exists_here
 from cluster.worlds.hosts.recorded_folder import RecordedFolder
-from cluster.worlds.images.container_changes import Changes
 from cluster.worlds.images.node_files import NodeFiles
 from cluster.worlds.linux.limits import limit_open_files
 from cluster.worlds.linux.process_tree import ProcessFacts, read_processes, victims_among
@@ -169,10 +168,6 @@ class ProgramHost(ABC):
         """Let `make_disk` mount a `RecordedFolder` too. `folder` must lead to `mount`."""
         self.recorded_folder = RecordedFolder(self.log.parent, mount)
         self._written = WrittenFiles(mount, self.real_files)
-
-    def container_changes(self) -> Changes | None:
-        """Return what its container keeps beside the disk; None if there is none to look into."""
-        return None
 
     def write(self, name: str, text: str) -> Path:
         """Write a file that programs can read into `folder`."""

@@ -152,8 +152,8 @@ def _run(order: StateOrder, folder: RunFolder) -> tuple[Finished, Secrets]:
     run, state = resolve(order.scenario), order.state
     run.system.settle_s = max(run.system.settle_s, _SETTLE_MIN_S)
     make = partial(ResumedWorld, state.cluster)
-    place = {"home": state.cluster.home, "addresses": state.cluster.addresses}
-    world = real_world(run, folder.path, make=make, **place)
+    home, addresses = state.cluster.home, state.cluster.addresses
+    world = real_world(run, folder.path, make=make, home=home, addresses=addresses)
     assert isinstance(world, ResumedWorld)
     observed = observe_in_real_time(
         run, folder, lambda: world, resume=partial(_resumed, state, run.system)
