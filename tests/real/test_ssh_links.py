@@ -133,7 +133,9 @@ def test_a_killed_agent_leaves_no_fault(tmp_path: Path) -> None:
 
     async def statement() -> None:
         await world.cut([("n1", "n2")])
-        await world.degrade([("n1", "n3")], LinkFault(delay_ns=5 * MS, bandwidth_bps=1_000_000))
+        # The sender shapes its device, and the receiver has the packet queue.
+        both_ways = [("n1", "n3"), ("n3", "n1")]
+        await world.degrade(both_ways, LinkFault(delay_ns=5 * MS, bandwidth_bps=1_000_000))
         await world.cut_clients(["n1"])
         await world.limit("n1", Limits(cpu_percent=50))
         kinds = " ".join(held(lab, 0))
