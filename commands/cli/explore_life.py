@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from cluster.systems.compose.deployment import containers_of
 from commands.campaign.run.interrupts import deferring_interrupts
+from commands.campaign.run.isolation import ensure_isolation
 from commands.campaign.run.store_check import check_store
 from commands.campaign.run.timestamps import start_time_now
 from commands.campaign.search.choices import FRESH_SEEDS
@@ -19,7 +20,6 @@ from commands.campaign.search.job import run_seeds
 from commands.campaign.search.planner import SearchMode
 from commands.campaign.search.state_turns import OnlyStates
 from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.subjects.single_run import isolate
 from commands.campaign.systems.execution import found_system
 from commands.campaign.systems.supported_workloads import Probe
 from commands.cli.exit_codes import exit_for
@@ -59,7 +59,8 @@ def explore_life(
         **subject.usual_size(world),
     )
     check_store(store)
-    isolate(scenario)
+    if subject.needs_namespaces(world):
+        ensure_isolation()
     probe = Probe(prepare=prepare_worlds, store=Store(store), start_time=start_time, until=inf)
     workloads = subject.searching.workloads(scenario, probe)
     scenario = replace(scenario, workload=workloads[0])

@@ -13,13 +13,15 @@ import pytest
 from msgspec.structs import replace
 
 import reprise
+from cluster.trace import Fault
 from cluster.worlds.hosts.docker.base import known_base
 from cluster.worlds.hosts.docker.daemon import connect
 from cluster.worlds.linux.short_path import same_path
 from commands.campaign.subjects.catalogue import subject_of
 from harness.records.cluster_states import STAGES_PASSED
 from harness.scenario import Scenario, StateAim, dump_scenario
-from nemesis.episodes.life import CATCHING_UP, CRASH_OF_ALL, RESTARTS, UNDER_LOAD
+from harness.store import RunFolder
+from nemesis.episodes.life import CATCHING_UP, CRASH_OF_ALL, NEW_MEMBER, RESTARTS, UNDER_LOAD
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -221,3 +223,20 @@ def test_only_a_life_is_explored_in_docker():
     done = command("explore", "--system", "etcd", "--phase", "load", "--world", "docker")
 
     assert "--world needs --system and --phase life" in done.stderr
+
+
+@pytest.mark.long("variants")
+def test_the_recording_of_containers_ends_at_a_change_of_members(composed, tmp_path):
+    """The wiped disk gets the files of its image again."""
+    system = composed("Server")
+    hooks = [
+        f'    {name} = example["RaftStore"].{name}\n' for name in ("remove_member", "add_member")
+    ]
+    system.write_text(SYSTEM + "".join(hooks))
+
+    result = states_of(NEW_MEMBER, system, "local", tmp_path / "store")
+
+    assert result.valid == "unknown"
+    assert "got a new container, which is not recorded" in result.findings[0]["what"]
+    trace = RunFolder(result.folder).read_trace()
+    assert "add" in [event.action for event in trace if isinstance(event, Fault)]
