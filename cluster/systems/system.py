@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
+from inspect import isfunction
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -154,6 +155,17 @@ class Service(ABC):
     """The option of this name: whether a client should make its writes take the server long to
     apply.
     """
+
+    def __init_subclass__(cls, **more: Any) -> None:
+        """Let an optional method that is None be that of a service which never had it."""
+        super().__init_subclass__(**more)
+        for base in cls.__mro__[1:]:
+            if base.__module__ != __name__:
+                continue
+            for name in vars(base):
+                usual = getattr(base, name, None)
+                if isfunction(usual) and getattr(cls, name) is None:
+                    setattr(cls, name, usual)
 
     def prepare(self, node: Node) -> Any:
         """Prepare a node's disk and configuration, once, before its first start."""
