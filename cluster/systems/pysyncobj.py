@@ -119,21 +119,21 @@ class Client:
 
     async def read(self, key: str) -> Any:
         """Return the value of `key`."""
-        with decoding(await self.txn([["r", key, None]])) as done:
+        with decoding(await Client.txn(self, [["r", key, None]])) as done:
             return done[0][2]
 
     async def write(self, key: str, value: Any) -> None:
         """Set `key`."""
-        await self.txn([["w", key, value]])
+        await Client.txn(self, [["w", key, value]])
 
     async def cas(self, key: str, old: Any, new: Any) -> None:
         """Replace `old` by `new`."""
-        await self.txn([["cas", key, [old, new]]])
+        await Client.txn(self, [["cas", key, [old, new]]])
 
     async def add(self, element: int) -> None:
         """Add an element to the set."""
-        await self.txn([["append", "elements", element]])
+        await Client.txn(self, [["append", "elements", element]])
 
     async def elements(self) -> Any:
         """Return the set."""
-        return await self.read("elements")
+        return await Client.read(self, "elements")

@@ -220,4 +220,4 @@ class Client:
         it.
         """
         if self._sync:
-            self.newest_revision()
+            Client.newest_revision(self)

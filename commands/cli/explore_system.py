@@ -14,6 +14,7 @@ import msgspec
 
 from cluster.command_name import CALLED
 from cluster.decoding import prepared
+from cluster.systems.client_methods import methods_of
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import services_of
 from cluster.systems.system import System
@@ -218,7 +219,7 @@ def _explorable(name: str) -> type[System]:
 def _workload_for(kind: type[System]) -> str:
     """Return the workload that finds lost data with the clients of `kind`."""
     protocol = getattr(kind, "stated_protocol", None)
-    methods = dir(client_class(protocol.shipped if protocol else kind))
+    methods = methods_of(client_class(protocol.shipped if protocol else kind))
     return "queue" if "enqueue" in methods and "add" not in methods else "set"
 
 

@@ -24,6 +24,7 @@ from cluster.masking.mask import Secrets
 from cluster.node_names import OWN, by_service, first_service, service_of
 from cluster.requests import CrashOrder
 from cluster.rules import NEWEST_RULES, Rules
+from cluster.systems.client_methods import methods_of
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.dependency import Dependency
 from cluster.systems.secrets_around import secrets_of_system
@@ -450,7 +451,7 @@ class SystemWorld(Recovery):
                 async with asyncio.timeout(timeout_s):
                     client = await self._any_client(service, thread)
                     for name in ("aclose", "close"):
-                        if hasattr(client, name):
+                        if getattr(client, name, None):
                             is_closing = True
                             await call(thread, getattr(client, name))
                             break
@@ -468,7 +469,7 @@ class SystemWorld(Recovery):
             raise WorldFailed(text) from error
         finally:
             thread.close()
-        return frozenset(dir(client))
+        return methods_of(client)
 
     async def inspect(self, node: str, group: int = 0) -> dict[str, Any] | None:
         """Return the role of a node as the system tells it; None if it has no leader."""

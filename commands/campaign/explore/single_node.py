@@ -334,4 +334,4 @@ def _with_log(problem: str, line: str) -> str:
 
 
 def _has(client: Any, *methods: str) -> bool:
-    return all(hasattr(client, method) for method in methods)
+    return all(getattr(client, method, None) for method in methods)

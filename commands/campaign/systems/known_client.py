@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.systems import maelstrom
+from cluster.systems.client_methods import methods_of
 from cluster.systems.described import DescribedService
 from cluster.systems.services import has_client, services_of
 from cluster.systems.system import Node, System
@@ -37,7 +38,7 @@ def known_methods(system: System) -> frozenset[str] | None:
     if isinstance(system, DescribedService) and system.description.protocol:
         return system.protocol_of_run.methods(node)
     if (annotated := client_class(kind)) is not None:
-        return frozenset(dir(annotated))
+        return methods_of(annotated)
     made = _class_made_by(kind.client)
     if made is None or any(
         vars(base).keys() & {"__dir__", "__new__"} for base in made.__mro__[:-1]
@@ -45,7 +46,7 @@ def known_methods(system: System) -> frozenset[str] | None:
         return None
     asked = {name for variants in ON_SYSTEMS.values() for one in variants for name in one.methods}
     code = [kind.client, *(member for base in made.__mro__ for member in vars(base).values())]
-    return None if _may_set(code, {*asked, *system.maintenance}) else frozenset(dir(made))
+    return None if _may_set(code, {*asked, *system.maintenance}) else methods_of(made)
 
 
 def client_class(kind: type[System]) -> type | None:
