@@ -1,7 +1,13 @@
 """The public API of Reprise: ``import reprise``. Every other module is internal and may change.
 
-* Systems: `System`, `Service`, `Node`, `Fail`, `Missing`, `BadReply`, `decoding`, and the clients
-  `HttpClient`, `MySQLClient`, `PostgreSQLClient`, `RedisClient`, `redis_client_with`.
+* Systems: `System`, `Service`, `Node`, `Fail`, `Missing`, `BadReply`, `decoding`, `HttpClient` and
+  `redis_client_with`.
+* Built-in systems: `Etcd`, `Kvrocks`, `Maelstrom`, `MariaDB`, `MariaDBGalera`, `MongoDB`, `MySQL`,
+  `MySQLGroupReplication`, `Nats`, `PostgreSQL`, `PostgreSQLReplica`, `PySyncObj`, `RabbitMQ`,
+  `Redis`, `RedisSentinel`, `Tarantool`, `Valkey`, `ZooKeeper`.
+* Their clients: `EtcdClient`, `MaelstromClient`, `MongoDBClient`, `MySQLClient`, `NatsClient`,
+  `PostgreSQLClient`, `PySyncObjClient`, `RabbitMQClient`, `RedisClient`, `TarantoolClient`,
+  `ZooKeeperClient`.
 * Runs: `run`, `search`, `replay`, `shrink`, `Result`, `Answer`, `load`, `load_nights`, `check`,
   `load_history`, `Operation`, `HarnessError`, `find_project`.
 * Crash states of any program: `explore`.
@@ -20,11 +26,32 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 _PLACES = {
+    "Etcd": "cluster.systems.etcd",
+    "EtcdClient": "cluster.systems.etcd:Client",
     "HttpClient": "cluster.systems.http_client",
+    "Kvrocks": "cluster.systems.kvrocks",
+    "Maelstrom": "cluster.systems.maelstrom",
+    "MaelstromClient": "cluster.systems.maelstrom:Client",
+    "MariaDB": "cluster.systems.mariadb",
     "MySQLClient": "cluster.systems.mariadb:Client",
+    "MariaDBGalera": "cluster.systems.mariadb_galera",
+    "MongoDB": "cluster.systems.mongodb",
+    "MongoDBClient": "cluster.systems.mongodb:Client",
+    "MySQL": "cluster.systems.mysql",
+    "MySQLGroupReplication": "cluster.systems.mysql_group_replication",
+    "Nats": "cluster.systems.nats",
+    "NatsClient": "cluster.systems.nats:Client",
+    "PostgreSQL": "cluster.systems.postgresql",
     "PostgreSQLClient": "cluster.systems.postgresql:Client",
+    "PostgreSQLReplica": "cluster.systems.postgresql_replica",
+    "PySyncObj": "cluster.systems.pysyncobj",
+    "PySyncObjClient": "cluster.systems.pysyncobj:Client",
+    "RabbitMQ": "cluster.systems.rabbitmq",
+    "RabbitMQClient": "cluster.systems.rabbitmq:Client",
+    "Redis": "cluster.systems.redis",
     "RedisClient": "cluster.systems.redis:Client",
     "redis_client_with": "cluster.systems.redis_commands",
+    "RedisSentinel": "cluster.systems.redis_sentinel",
     "BadReply": "cluster.systems.replies",
     "decoding": "cluster.systems.replies",
     "Fail": "cluster.systems.system",
@@ -32,6 +59,11 @@ _PLACES = {
     "Node": "cluster.systems.system",
     "Service": "cluster.systems.system",
     "System": "cluster.systems.system",
+    "Tarantool": "cluster.systems.tarantool",
+    "TarantoolClient": "cluster.systems.tarantool:Client",
+    "Valkey": "cluster.systems.valkey",
+    "ZooKeeper": "cluster.systems.zookeeper",
+    "ZooKeeperClient": "cluster.systems.zookeeper:Client",
     "LinkFault": "cluster.worlds.world",
     "World": "cluster.worlds.world",
     "find_project": "commands.campaign.project.lookup",

@@ -4,13 +4,39 @@ Type checkers read this module. Processes that fork runs import it first, so tha
 import, and no simulation depends on one. A new name also needs a row in ``reprise.py``.
 """
 
+from cluster.systems.etcd import Client as EtcdClient
+from cluster.systems.etcd import Etcd
 from cluster.systems.http_client import HttpClient
+from cluster.systems.kvrocks import Kvrocks
+from cluster.systems.maelstrom import Client as MaelstromClient
+from cluster.systems.maelstrom import Maelstrom
 from cluster.systems.mariadb import Client as MySQLClient
+from cluster.systems.mariadb import MariaDB
+from cluster.systems.mariadb_galera import MariaDBGalera
+from cluster.systems.mongodb import Client as MongoDBClient
+from cluster.systems.mongodb import MongoDB
+from cluster.systems.mysql import MySQL
+from cluster.systems.mysql_group_replication import MySQLGroupReplication
+from cluster.systems.nats import Client as NatsClient
+from cluster.systems.nats import Nats
 from cluster.systems.postgresql import Client as PostgreSQLClient
+from cluster.systems.postgresql import PostgreSQL
+from cluster.systems.postgresql_replica import PostgreSQLReplica
+from cluster.systems.pysyncobj import Client as PySyncObjClient
+from cluster.systems.pysyncobj import PySyncObj
+from cluster.systems.rabbitmq import Client as RabbitMQClient
+from cluster.systems.rabbitmq import RabbitMQ
 from cluster.systems.redis import Client as RedisClient
+from cluster.systems.redis import Redis
 from cluster.systems.redis_commands import redis_client_with
+from cluster.systems.redis_sentinel import RedisSentinel
 from cluster.systems.replies import BadReply, decoding
 from cluster.systems.system import Fail, Missing, Node, Service, System
+from cluster.systems.tarantool import Client as TarantoolClient
+from cluster.systems.tarantool import Tarantool
+from cluster.systems.valkey import Valkey
+from cluster.systems.zookeeper import Client as ZooKeeperClient
+from cluster.systems.zookeeper import ZooKeeper
 from cluster.worlds.world import LinkFault, World
 from commands.campaign.project.lookup import find_project
 from commands.cli.programs import Result, check, explore, load, replay, run, search, shrink
@@ -70,31 +96,57 @@ __all__ = [
     "Checker",
     "CounterSums",
     "DurableRegisters",
+    "Etcd",
+    "EtcdClient",
     "Fail",
     "FencedLock",
     "HarnessError",
     "HttpClient",
+    "Kvrocks",
     "Linearizability",
     "LinkFault",
+    "Maelstrom",
+    "MaelstromClient",
+    "MariaDB",
+    "MariaDBGalera",
     "Missing",
+    "MongoDB",
+    "MongoDBClient",
+    "MySQL",
     "MySQLClient",
+    "MySQLGroupReplication",
+    "Nats",
+    "NatsClient",
     "Nemesis",
     "Node",
     "Operation",
     "Package",
+    "PostgreSQL",
     "PostgreSQLClient",
+    "PostgreSQLReplica",
     "Promise",
+    "PySyncObj",
+    "PySyncObjClient",
+    "RabbitMQ",
+    "RabbitMQClient",
+    "Redis",
     "RedisClient",
+    "RedisSentinel",
     "Result",
     "Run",
     "Service",
     "SetFull",
     "System",
+    "Tarantool",
+    "TarantoolClient",
     "Traits",
+    "Valkey",
     "Verdict",
     "Watch",
     "Workload",
     "World",
+    "ZooKeeper",
+    "ZooKeeperClient",
     "__version__",
     "always",
     "any_of",

@@ -7,16 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
-import subprocess
 from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing, suppress
-from functools import cache
 from typing import Any
 
 from cluster.systems.replies import decoding
-from cluster.systems.shipped import Shipped, named_by_most
+from cluster.systems.shipped import Shipped, named_by_most, release_of
 from cluster.systems.system import Fail, Node
 from cluster.systems.weaknesses import OF_ETCD
 
@@ -97,7 +94,7 @@ class Etcd(Shipped):
         values = {name: self.options.get(option) for name, option in _VARIABLES.items()}
         variables = {name: str(value) for name, value in values.items() if value}
         program = self.versions.get(node.version) or "etcd"
-        if variables and _release(*([program] if isinstance(program, str) else program)) >= (3, 7):
+        if variables and release_of(program, "etcd Version: ") >= (3, 7):
             return {name.replace("EXPERIMENTAL_", ""): value for name, value in variables.items()}
         return variables
 
@@ -130,16 +127,6 @@ class Etcd(Shipped):
     def client(self, node: Node) -> Client:
         stale = self.options["reads"] == "serializable"
         return Client(node, serializable=stale, value_bytes=self.value_bytes, slow=self.slow)
-
-
-@cache
-def _release(*program: str) -> tuple[int, int]:
-    """Return the release of a program on this machine; (0, 0) if it is not here."""
-    with suppress(OSError, subprocess.SubprocessError):
-        done = subprocess.run([*program, "--version"], capture_output=True, check=True, timeout=30)
-        if found := re.search(rb"etcd Version: (\d+)\.(\d+)", done.stdout):
-            return int(found[1]), int(found[2])
-    return 0, 0
 
 
 def _peer_url(node: Node) -> str:
@@ -256,7 +243,7 @@ class Client:
 
     async def add(self, element: int) -> int:
         """Add an element to the set: a key below ``e/``."""
-        return await self.write(f"e/{element}", element)
+        return await Client.write(self, f"e/{element}", element)
 
     async def elements(self) -> list[int]:
         """Return the set."""
@@ -343,7 +330,7 @@ class Client:
 
     async def compact(self) -> None:
         """Drop all revisions but the newest."""
-        await self.ask("kv/compaction", {"revision": await self.newest_revision()})
+        await self.ask("kv/compaction", {"revision": await Client.newest_revision(self)})
 
     async def defragment(self) -> None:
         """Write the node's database anew."""

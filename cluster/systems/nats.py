@@ -1,7 +1,8 @@
 """NATS with JetStream: the elements of a set are messages of a stream with three replicas.
 
 Before 2.10, and with ``-o sync_interval=2m``, a server acknowledges a message before it is fsynced,
-so the default faults have no power loss. Needs nats-py: ``pip install 'reprise-harness[systems]'``.
+so the default faults then have no power loss.
+Needs nats-py: ``pip install 'reprise-harness[systems]'``.
 """
 
 from __future__ import annotations
@@ -13,14 +14,15 @@ from json import JSONDecodeError
 from typing import Any
 
 from cluster.systems.replies import BadReply, decoding
-from cluster.systems.shipped import Shipped, named_by_most, quoted
-from cluster.systems.system import Node
+from cluster.systems.shipped import Shipped, named_by_most, quoted, release_of
+from cluster.systems.system import Node, System
 
 _MARK = "read"
 """How the subject ends of the message that each read publishes first."""
 _SERVER = """
 server_name: {name}
 listen: "{address}:{port}"
+debug: {debug}
 jetstream {{
     store_dir: {data}
     sync_interval: "{sync}"
@@ -31,6 +33,12 @@ cluster {{
     routes: [{routes}]
 }}
 """
+_SYNCS_SINCE = (2, 10)
+"""From this release on, ``sync_interval: always`` fsyncs a message before it is acknowledged, says
+https://docs.nats.io/nats-concepts/jetstream.
+"""
+_PLACING_S = 0.5
+"""How long the creation of a consumer may take; it never ends at a server that is down."""
 _FIT = 'file=$1; shift; "$@" -t -c "$file" || sed -i /sync_interval/d "$file"'
 """Removes the setting for a release that does not know it."""
 
@@ -45,6 +53,7 @@ class Nats(Shipped):
     options = {"sync_interval": ("always", "2m")}
     unsafe = {"sync_interval": ("2m",)}
     maintenance = ("hand_over",)
+    snapshot_received = "Pausing our apply channel"  # while it fetches the messages of a snapshot
     recovery_timeout_s = 60  # a stream of 2.9 may stay without a leader for 20 s at a time
     faults = ("kill", "pause", "partition", "upgrade")
     unpromised = "at a power loss before 2.10, which acknowledges a message before it is fsynced"
@@ -52,11 +61,22 @@ class Nats(Shipped):
     install = "apt-get install nats-server"
     version = ("nats-server", "--version")
 
+    def fit_to_releases(self) -> None:
+        """Cut the power too, if all releases of the run promise to survive that."""
+        programs = [one or "nats-server" for one in self.versions.values()] or ["nats-server"]
+        if min(release_of(one, "nats-server: v") for one in programs) < _SYNCS_SINCE:
+            return
+        self.unpromised = ""
+        self._state_exceptions()
+        if self.options.get("sync_interval", "always") == "always" and self.faults is Nats.faults:
+            self.faults = System.faults
+
     def prepare(self, node: Node) -> None:
         routes = ", ".join(f'"nats://{peer.address}:6222"' for peer in node.peers)
         places = {"address": node.address, "port": node.port, "data": quoted(node.data)}
         sync = self.options.get("sync_interval", "always")
-        text = _SERVER.format(name=node.name, routes=routes, sync=sync, **places)
+        debug = "false" if self.is_dependency else "true"  # for `snapshot_received`
+        text = _SERVER.format(name=node.name, routes=routes, sync=sync, debug=debug, **places)
         program = self.versions.get(node.version) or "nats-server"
         words = [program] if isinstance(program, str) else program
         node.run(["sh", "-c", _FIT, "sh", str(node.write("nats.conf", text)), *words])
@@ -154,7 +174,7 @@ class Client:
         The consumer's server may have an old copy, so it must get as far as a message that is
         published first.
         """
-        newest, reached, found = await self.newest_revision(), 0, []
+        newest, reached, found = await Client.newest_revision(self), 0, []
         source = await self.stream.subscribe(
             f"{self.stream_name}.*", stream=self.stream_name, ordered_consumer=True
         )
@@ -169,6 +189,48 @@ class Client:
                     found.append(int(element))
         await source.unsubscribe()
         return found
+
+    async def local_state(self) -> dict[str, str] | None:
+        """Return the subject and size of each element in this server's own copy of the stream, by
+        the number of its message. None if it has no copy.
+        """
+        server = self.greeting()["server_name"]
+        cluster = (await self.stream.stream_info(self.stream_name)).cluster
+        others = [one.name for one in cluster.replicas or []] if cluster else []
+        if others and server not in (cluster.leader, *others):
+            return None
+        consumer = await self._consumer_at(server if others else "")
+        source = await self._connection.subscribe(consumer.config.deliver_subject)
+        state, pending = {}, consumer.num_pending
+        while pending:
+            message = await source.next_msg(timeout=None)
+            pending = message.metadata.num_pending
+            if message.subject != f"{self.stream_name}.{_MARK}":
+                size = message.headers["Nats-Msg-Size"]
+                state[str(message.metadata.sequence.stream)] = f"{message.subject}, {size} bytes"
+        await source.unsubscribe()
+        await self.stream.delete_consumer(self.stream_name, consumer.name)
+        return state
+
+    async def _consumer_at(self, server: str) -> Any:
+        """Return a consumer that `server` serves from its own copy; ``""``: any server.
+
+        No request reads a chosen copy, but the cluster puts each new consumer on a random one.
+        """
+        while True:
+            with suppress(TimeoutError):
+                consumer = await self.stream.add_consumer(
+                    self.stream_name,
+                    timeout=_PLACING_S,
+                    deliver_subject=self._connection.new_inbox(),
+                    ack_policy="none",
+                    headers_only=True,
+                    mem_storage=True,
+                    num_replicas=1,
+                )
+                if not server or (consumer.cluster and consumer.cluster.leader == server):
+                    return consumer
+                await self.stream.delete_consumer(self.stream_name, consumer.name)
 
     async def hand_over(self) -> None:
         """Let another server lead the stream."""

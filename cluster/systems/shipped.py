@@ -6,7 +6,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
+import subprocess
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from statistics import mode
 from typing import Any, ClassVar
@@ -20,6 +24,8 @@ ANSWER_S = 0.4
 class Shipped(System):
     """A system whose `source`, which the verdict prints, ends with what that page does
     not promise.
+
+    A client calls its own operations through its class, since a subclass may have taken them away.
     """
 
     meets_zeros = True
@@ -31,7 +37,7 @@ class Shipped(System):
     options_as_dependency: ClassVar[Mapping[str, Any]] = {}
     """The options that differ from their defaults then."""
 
-    unpromised: ClassVar[str] = ""
+    unpromised: str = ""
     """When the promise does not hold with any options: ``at a power loss``."""
     unsafe: ClassVar[Mapping[str, tuple[Any, ...]]] = {}
     """Option -> the values with which it does not hold."""
@@ -46,13 +52,21 @@ class Shipped(System):
 
     def __init__(self, **given: Any) -> None:
         super().__init__(**given)
+        self._page = self.source
+        self._state_exceptions()
+
+    def fit_to_releases(self) -> None:
+        """Adapt faults and promises to the programs of this machine, which its nodes will run."""
+
+    def _state_exceptions(self) -> None:
         cases = [
             f"with {option}={value}"
             for option, value in self.options.items()
             if value in self.unsafe.get(option, ())
         ]
-        if text := ", or ".join(filter(None, [*cases, self.unpromised])):
-            self.source = f"{self.source} (the check exceeds the vendor's promise {text})"
+        text = ", or ".join(filter(None, [*cases, self.unpromised]))
+        note = f" (the check exceeds the vendor's promise {text})" if text else ""
+        self.source = self._page + note
 
 
 async def named_by_most(ask: Callable[[Node], Awaitable[str]], nodes: Sequence[Node]) -> str:
@@ -64,6 +78,23 @@ async def named_by_most(ask: Callable[[Node], Awaitable[str]], nodes: Sequence[N
 
     answers = await asyncio.gather(*map(soon, nodes), return_exceptions=True)
     return mode([name for name in answers if name and isinstance(name, str)] or [""])
+
+
+def release_of(program: str | Sequence[str], before: str) -> tuple[int, int]:
+    """Return the release that a program of this machine prints after the words `before`; (0, 0) if
+    it is not here.
+    """
+    words = [program] if isinstance(program, str) else program
+    found = re.search(rf"{before}(\d+)\.(\d+)", _version(*words))
+    return (int(found[1]), int(found[2])) if found else (0, 0)
+
+
+@cache
+def _version(*program: str) -> str:
+    with suppress(OSError, subprocess.SubprocessError):
+        done = subprocess.run([*program, "--version"], capture_output=True, check=True, timeout=30)
+        return done.stdout.decode(errors="replace")
+    return ""
 
 
 def quoted(path: Path) -> str:

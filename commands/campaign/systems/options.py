@@ -85,14 +85,16 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
     system = with_options(kind, own)
     for name in TIMES.keys() & rest.keys():
         setattr(system, name, rest[name])
+    set_versions(system, scenario)
     if isinstance(system, Shipped):
         system.meets_zeros = scenario.zeros
+        if scenario.world in ("local", "sim"):
+            system.fit_to_releases()
     containers = containers_of(system) if scenario.world == "docker" else {}
     if containers and without_volumes(containers) == [*containers]:
         # Power losses would be kills, and would make every run unknown.
         others = [name for name in system.faults if fault_name(name) != "power"]
         system.faults = others or system.faults
-    set_versions(system, scenario)
     return system
 
 
