@@ -261,12 +261,20 @@ class System(Service):
     """
     majority_serves: bool = False
     """Whether the cluster must take writes while a minority of its nodes is down or cut off."""
+    one_log: bool = False
+    """Whether all nodes apply all writes in the order of one log, as in a single Raft group. A node
+    that has applied a new write and still has other data is then wrong at once.
+    """
     on_old_disk: str = ""
     """What a node must do when it starts on an older copy of its disk: ``"refuse"``, by an exit, or
     ``"catch up"``; ``""``: no search tries that.
     """
     old_disk_message: str = ""
     """A regular expression for a line that a node must log when it refuses."""
+    files_without_data: Sequence[str] = ()
+    """Mapped files whose content no start uses, such as ``"lock.mdb"`` or ``"*-shm"``: patterns for
+    a name, or for a path below `Node.data`. A crash state may have an older content of them.
+    """
     shares_data: Sequence[str] = ()
     """Workloads whose methods use the keys or the table of another; a search runs them alone."""
     keep_variables: Sequence[str] = ()

@@ -78,10 +78,15 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     data_at: int = HOLE
     """Where the bytes of a write or an output are in `Recording.data`."""
     mode: int = 0
+    owner: tuple[int, int] | None = None
+    """The user and the group that it gives to `file`; None: unknown, or none."""
     data_only: bool = False
     """Whether a sync is an fdatasync."""
     mapped: bool = False
-    """Whether a write went through memory. The order of such writes in a row is not known."""
+    """Whether a write went through memory. The order of such writes in a row is not known.
+
+    Of a truncate on a mounted disk: whether its file may have had such writes that were not seen.
+    """
     error: int = 0
     """The error with which it was made to fail."""
     short: bool = False

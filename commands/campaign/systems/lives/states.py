@@ -21,13 +21,15 @@ from cluster.worlds.disks.crash_images.crash_states import further_states, parti
 from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
+from cluster.worlds.hosts.recorded_folder import PASSED_ON
 from cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
 from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, Kind, Seen
 from commands.campaign.project.keeping import Used
 from commands.campaign.systems.lives.life import Life, Log
+from commands.campaign.systems.lives.losses import FURTHER_LIFE, ZEROS, Way
 from commands.campaign.systems.lives.moments import Moment
 from harness.history.operation import NEMESIS, Operation
-from harness.records.cluster_states import AroundCrash, ClusterCrash, Loss
+from harness.records.cluster_states import SECOND_LIFE, AroundCrash, ClusterCrash, Loss
 from harness.scenario import Scenario
 from workloads.resuming import cut_history
 
@@ -37,7 +39,9 @@ _LOG_BYTES: Final = 8192
 
 
 class Crash(NamedTuple):
-    """A crash to be built. A partial loss hits `node`, and `draw` says which one."""
+    """A crash to be built. A partial loss hits `node`, and `draw` says which one: among those
+    that leave `zeros`, or among the others.
+    """
 
     at_ns: int
     node: str
@@ -45,6 +49,8 @@ class Crash(NamedTuple):
     kind: str
     loss: Loss
     draw: int = 0
+    zeros: bool = False
+    second_life: bool = False
 
 
 class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
@@ -56,10 +62,19 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def digest(self) -> int:
-        """Equal for states with the same disks, boots, members and answers, within one process."""
+        """Equal for states with the same files, boots, members and answers, within one process."""
         nodes = self.cluster.nodes.values()
+<<<<<<< HEAD
         parts = [(node.disk.digest, node.boot_id, node.membership) for node in nodes]
+        answers = sum(event.type == "ok" for event in self.history)
+        return hash((*parts, answers, self.crash.second_life))
+=======
+        parts = [
+            (node.disk.digest, node.folder.digest, len(node.given), node.boot_id, node.membership)
+            for node in nodes
+        ]
         return hash((*parts, sum(event.type == "ok" for event in self.history)))
+>>>>>>> containers
 
 
 class StateOrder(msgspec.Struct, frozen=True, eq=False):
@@ -77,33 +92,45 @@ class StateOrder(msgspec.Struct, frozen=True, eq=False):
         """Which kind of attempt it makes."""
         return CONTROL if self.state.crash.kind == CONTROL else CRASH_STATE
 
+    @property
+    def cost(self) -> float:
+        """See `Way`."""
+        return FURTHER_LIFE.cost if self.state.crash.second_life else 1.0
 
-def crash_at(life: Life, moment: Moment, kind: str, loss: Loss, draw: int = 0) -> Crash:
+
+def crash_at(life: Life, moment: Moment, kind: str, way: Way, draw: int = 0) -> Crash:
     """Return a crash as late in `moment` as can be, since most was acknowledged by then. A power
     loss comes before one of its syncs, if it has any.
     """
-    operations = life.disks[moment.node].recording.operations
-    times_ns = [
-        operation.at_ns - 1
-        for operation in operations[moment.first : moment.last]
-        if loss != "kill" and operation.kind in SYNCS
-    ]
     stage = next(stage for stage in life.stages if stage.name == moment.stage)
-    times_ns = [time_ns for time_ns in times_ns if time_ns >= stage.begin_ns]
+    operations = life.disks[moment.node].recording.operations
+    syncs = [one for one in operations[moment.first : moment.last] if one.kind in SYNCS]
+    times_ns = [one.at_ns - 1 for one in syncs if one.at_ns > stage.begin_ns]
     times_ns = times_ns or [operations[moment.last].at_ns - 1]
-    return Crash(times_ns[draw % len(times_ns)], moment.node, moment.stage, kind, loss, draw)
+    at_ns: int | None = times_ns[draw % len(times_ns)]
+    if way.loss == "kill":
+        at_ns = life.kill_time(moment.node, moment.last)
+    assert at_ns is not None
+    crash = Crash(at_ns, moment.node, moment.stage, kind, way.loss, draw)
+    return crash._replace(zeros=way == ZEROS, second_life=way.name == SECOND_LIFE)
 
 
 def build_states(life: Life, crashes: Sequence[Crash]) -> list[ClusterState]:
     """Return the state of each crash. One pass builds all, since disks are slow to go back."""
     disks = life.replayed_disks()
-    built = {crash: _state(life, disks, crash) for crash in sorted(crashes)}
+    folders = {
+        node: ReplayedDisk(folder.recording, folder.read, ext4=True)
+        for node, folder in life.folders.items()
+    }
+    built = {crash: _state(life, disks, folders, crash) for crash in sorted(crashes)}
     return [built[crash] for crash in crashes]
 
 
-def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> ClusterState:
+def _state(
+    life: Life, disks: Mapping[str, ReplayedDisk], folders: Mapping[str, ReplayedDisk], crash: Crash
+) -> ClusterState:
     at_ns = crash.at_ns
-    losses = {node: _loss_at(disk, node, crash) for node, disk in disks.items()}
+    losses = _losses(disks, crash)
     images = {node: image_of(disk, losses[node]).copy() for node, disk in disks.items()}
     told = ClusterCrash(
         node=crash.node,
@@ -111,6 +138,7 @@ def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> Clust
         stage=crash.stage,
         kind=crash.kind,
         loss=crash.loss,
+        second_life=crash.second_life,
         operations={node: _around(disk, images[node]) for node, disk in disks.items()},
     )
     trace = [event for event in life.trace if event.at_ns <= at_ns]
@@ -121,12 +149,12 @@ def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> Clust
     nodes = {
         node: CrashedNode(
             disk=image,
-            folder=setup.folders[node],
+            folder=_folder_at(folders[node], at_ns) if folders else setup.folders[node],
             log=_last_lines(life.logs[node], at_ns) if node in life.logs else "",
             boot_id=life.boot_ids[node] if crash.loss == "kill" else "",
             membership=life.membership(node, at_ns),
             has_rejoined=life.has_rejoined(node, at_ns),
-        )
+        ).without_given(setup.given.get(node, {}))
         for node, image in images.items()
     }
     cluster = CrashedCluster(
@@ -134,6 +162,7 @@ def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> Clust
         nodes=nodes,
         trace=trace,
         home=life.home,
+        addresses=setup.addresses,
         attributes=setup.attributes,
         methods=life.methods,
         program=life.program,
@@ -146,16 +175,36 @@ def _state(life: Life, disks: Mapping[str, ReplayedDisk], crash: Crash) -> Clust
     return ClusterState(crash=told, cluster=cluster, history=history)
 
 
-def _loss_at(disk: ReplayedDisk, node: str, crash: Crash) -> CrashState:
-    point = bisect_right(disk.operations, crash.at_ns, key=lambda operation: operation.at_ns)
-    disk.seek(point)
-    if crash.loss == "power loss":
-        return CrashState(point, tuple(disk.unsynced()))
-    if crash.loss == "partial loss" and node == crash.node:
-        parts = [*partial_losses(disk, [point]), *further_states(disk, [point])]
-        if parts:
-            return parts[crash.draw % len(parts)][1]
-    return CrashState(point)
+def _losses(disks: Mapping[str, ReplayedDisk], crash: Crash) -> dict[str, CrashState]:
+    """A partial loss that its node cannot have is a whole one, which has the same digest."""
+    for disk in disks.values():
+        disk.seek(bisect_right(disk.operations, crash.at_ns, key=lambda one: one.at_ns))
+    nothing_lost = {node: CrashState(disk.point) for node, disk in disks.items()}
+    if crash.loss == "kill":
+        return nothing_lost
+    if crash.loss == "partial loss" and (parts := _partial_losses(disks[crash.node], crash)):
+        return nothing_lost | {crash.node: parts[crash.draw % len(parts)]}
+    return {node: CrashState(disk.point, tuple(disk.unsynced())) for node, disk in disks.items()}
+
+
+def _partial_losses(disk: ReplayedDisk, crash: Crash) -> list[CrashState]:
+    """Return those with zeros, the most first; or else the torn writes, or else the other ones."""
+    points, unsynced = [disk.point], {*disk.unsynced()}
+    states = [state for _, state in (*partial_losses(disk, points), *further_states(disk, points))]
+    if crash.zeros:
+        return sorted((one for one in states if one.zeroed), key=lambda one: -len(one.zeroed))
+    states = [state for state in states if state.lost and not state.zeroed]
+    return [one for one in states if one.part] or [one for one in states if {*one.lost} < unsynced]
+
+
+def _folder_at(folder: ReplayedDisk, at_ns: int) -> Image:
+    """No power loss reaches it, as in a real run."""
+    point = bisect_right(folder.operations, at_ns, key=lambda operation: operation.at_ns)
+    image = image_of(folder, CrashState(point)).copy()
+    for name in PASSED_ON:
+        for entries in (image.folders, image.links, image.modified_ns, image.owners):
+            entries.pop(name, None)
+    return image
 
 
 def _around(disk: ReplayedDisk, image: Image) -> AroundCrash:

@@ -1,0 +1,63 @@
+"""Choose the crash that stands for one kind of moment of a life, tried in one way. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from random import Random
+
+from commands.campaign.systems.lives.life import Life
+from commands.campaign.systems.lives.losses import ZEROS, Way, ways_for
+from commands.campaign.systems.lives.moments import Moment, moments_by_kind
+from commands.campaign.systems.lives.states import Crash, crash_at
+from harness.records.cluster_states import SECOND_LIFE
+
+
+class CrashChoice:
+    """Its `kinds` are those of `life`, or of `only_stage`, the rare ones first."""
+
+    def __init__(self, life: Life, only_stage: str, *, power: bool) -> None:
+        self._life, self._has_power = life, power
+        self._draw = Random(life.scenario.seed)  # noqa: S311 - it must repeat
+        self.kinds = {str(kind): own for kind, own in moments_by_kind(life, only_stage).items()}
+        self._kills = {
+            kind: [one for one in own if life.kill_time(one.node, one.last) is not None]
+            for kind, own in self.kinds.items()
+        }
+        self._firsts: dict[str, Moment] = {}
+
+    @property
+    def lacks_kills(self) -> bool:
+        """Whether a kind has no moment at which the mapped files are known."""
+        return not all(self._kills.values())
+
+    def ways(self, kind: str) -> tuple[Way, ...]:
+        """Return those in which `kind` can be tried."""
+        zeros = self._life.scenario.zeros
+        return ways_for(kills=bool(self._kills[kind]), power=self._has_power, zeros=zeros)
+
+    def first(self, kind: str, way: Way) -> Crash:
+        """Return the most promising crash.
+
+        An early one has the least data, and the shortest reproducer. But a recovery can harm only
+        the files of earlier work, such as the last snapshot, so a second life begins late.
+        """
+        moments = self._kills[kind] or self.kinds[kind]
+        if way.name == SECOND_LIFE:
+            moment = self._in_stage(moments, -1)
+        else:
+            moment = self._firsts.setdefault(kind, self._in_stage(moments, 0))
+        return crash_at(self._life, moment, kind, way, 0 if way == ZEROS else self._number())
+
+    def any(self, kind: str, way: Way) -> Crash:
+        """Return a crash at any moment of `kind`."""
+        moments = (self._kills if way.loss == "kill" else self.kinds)[kind]
+        return crash_at(self._life, self._draw.choice(moments), kind, way, self._number())
+
+    def _in_stage(self, moments: Sequence[Moment], place: int) -> Moment:
+        """Draw a moment of the stage that has this `place` among theirs."""
+        own = {moment.stage for moment in moments}
+        stage = [stage.name for stage in self._life.stages if stage.name in own][place]
+        return self._draw.choice([moment for moment in moments if moment.stage == stage])
+
+    def _number(self) -> int:
+        return self._draw.randrange(1 << 30)
