@@ -47,6 +47,7 @@ from harness.store import RunFolder  # noqa: E402
 NEW_NETWORK_AND_MOUNTS = 0x40020000
 PRELOAD = ["commands.campaign.search.many_seeds", *OF_REAL_RUNS]
 WITH_HABITS = str(ROOT / "tests/support/habits/system.py")
+SUITE = runpy.run_path(WITH_HABITS)
 RATIO_MAX = 1.5
 
 
@@ -146,14 +147,13 @@ def timed_states(habit: str, states: int) -> tuple[list[float], list[str]]:
             if record.outcome != "passed":
                 amiss.append(f"{record.outcome}: {record.what}")
             survey.learn(record)
-    return seconds, [*dict.fromkeys(amiss), *survey.gaps]
+    return seconds, [*dict.fromkeys(amiss), *SUITE["wrong_gaps"](habit, survey.gaps)]
 
 
 def beside_plain(asked: str, states: int) -> bool:
     """Print a row for each habit; return whether all its states pass in their time."""
-    suite = runpy.run_path(WITH_HABITS)
     plain_s, are_right = 0.0, []
-    for habit in ["Server", *(asked.split(",") if asked else suite["WITH_STATES"])]:
+    for habit in ["Server", *(asked.split(",") if asked else [*SUITE["HABITS"], "All"])]:
         seconds, amiss = timed_states(habit, states)
         if not seconds:
             print(f"{habit:20}no states; {'; '.join(amiss)}", flush=True)
@@ -162,7 +162,7 @@ def beside_plain(asked: str, states: int) -> bool:
             are_right.append(False)
             continue
         plain_s = plain_s or median(seconds)
-        limit_s = RATIO_MAX * plain_s + suite["delay_s"](habit)
+        limit_s = RATIO_MAX * plain_s + SUITE["delay_s"](habit)
         amiss += ["too slow"] if median(seconds) > limit_s else []
         figures = f"median {median(seconds):.1f} s of at most {limit_s:.1f} s"
         longest = f"longest of {len(seconds)}: {max(seconds):.1f} s"

@@ -108,23 +108,14 @@ def with_its_needs(habit):
 
 
 @pytest.mark.long("variants")
-@pytest.mark.parametrize("habit", [*map(with_its_needs, SUITE["WITH_STATES"])])
+@pytest.mark.parametrize("habit", [*map(with_its_needs, [*SUITE["HABITS"], "All"])])
 def test_the_correct_store_passes_crash_states_with_each_habit(tmp_path, habit):
-    """No loss is left out, and no state waits until its time is over."""
+    """Only what the habit rules out is missing, and no state waits until its time is over."""
     found = explored(tmp_path, habit, "--crashes", "6")
 
     counts = found["crash_states"]
-    assert (found["valid"], found["causes"], counts["gaps"]) == (True, [], [])
+    assert (found["valid"], found["causes"]) == (True, [])
+    assert SUITE["wrong_gaps"](habit, counts["gaps"]) == []
     assert (counts["states"], counts["unknown"]) == (6, 0)
     assert counts["losses"]["kill"] > 0
     assert not counts["waited_out"]
-
-
-@pytest.mark.long("variants")
-@pytest.mark.parametrize("habit", sorted({*SUITE["HABITS"]} - {*SUITE["WITH_STATES"]}))
-def test_a_habit_that_rules_out_crash_states_is_named_and_causes_no_alarm(tmp_path, habit):
-    """They would lack its data."""
-    found = explored(tmp_path, habit, "--crashes", "2")
-
-    assert (found["valid"], found["causes"]) == ("unknown", [])
-    assert SUITE["HABITS"][habit]["no_states"] in " ".join(found["crash_states"]["gaps"])

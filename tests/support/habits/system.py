@@ -19,7 +19,6 @@ EXAMPLE = HERE.parents[2] / "examples" / "raft_store"
 DEFECTS = HERE.parents[2] / "benchmarks" / "raft_store"
 HABITS = tomllib.loads((HERE / "habits.toml").read_text())
 ALL = [name for name, habit in HABITS.items() if "apart" not in habit]
-WITH_STATES = [*(name for name, habit in HABITS.items() if "no_states" not in habit), "All"]
 
 example = runpy.run_path(str(EXAMPLE / "system.py"))
 RaftStore, Client, ask = example["RaftStore"], example["Client"], example["ask"]
@@ -34,6 +33,19 @@ def names_in(habit):
 def delay_s(habit):
     """Return what these habits themselves add to each start of the cluster."""
     return sum(HABITS.get(name, {}).get("delay_s", 0) for name in names_in(habit))
+
+
+def wrong_gaps(habit, gaps):
+    """Return the `gaps` of crash states that these habits do not explain, and those that lack."""
+    habits = [HABITS.get(name, {}) for name in names_in(habit)]
+    due = [one["gap"] for one in habits if "gap" in one]
+    maps = any("maps" in one for one in habits)
+    allowed = [*due, "some kinds of crash state have no kill"] if maps else due
+    unexplained = [gap for gap in gaps if not any(words in gap for words in allowed)]
+    return [
+        *unexplained,
+        *(f"no gap says: {words}" for words in due if words not in "\n".join(gaps)),
+    ]
 
 
 class RedirectedClient(Client):
