@@ -86,6 +86,15 @@ def test_a_kind_without_a_known_time_is_left_to_real_kills():
     assert not turns.replace_entries
 
 
+def test_the_gap_names_a_second_mapped_file_too():
+    """The busiest one need not be at fault."""
+    life = mapped_life([])
+    operations = life.disks["n2"].recording.operations
+    operations[:] = [replace(one, mapped=one.kind == "write") for one in operations]
+
+    assert life.why_no_kill().startswith("log and snap* are written through memory (name those")
+
+
 def test_a_file_without_data_is_named_by_a_pattern_for_its_name_or_path(tmp_path):
     """Its pages are recorded as plain writes, and no change waits for them."""
     disk, pages = Disk(tmp_path), []

@@ -107,14 +107,17 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         """Return a file that was written through memory, if no kill at all can be built for it."""
         whole = (self.stages[0].begin_ns, self.stages[-1].end_ns) if self.stages else None
         has_kills = whole is None or latest_within(self._complete_times, whole) is not None
-        return "" if has_kills else self._busiest_mapped_file
+        return "" if has_kills else self._mapped_files[0]
 
     def why_no_kill(self) -> str:
         """Return the reason, and advice, for a moment without a `kill_time`."""
-        return (
-            f"{self._busiest_mapped_file} is written through memory "
-            "(if it holds no data, name it in files_without_data)"
-        )
+        first, *others = self._mapped_files
+        if not others:
+            advice = "if it holds no data, name it in files_without_data"
+            return f"{first} is written through memory ({advice})"
+        second = others[0] if len(others) == 1 else f"{len(others)} other files"
+        advice = "name those that hold no data in files_without_data"
+        return f"{first} and {second} are written through memory ({advice})"
 
     def kill_time(self, node: str, change: int) -> int | None:
         """Return when to kill all nodes just before the operation `change` of `node`; None if their
@@ -161,10 +164,11 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         return complete_times(self._recordings(), self.rounds)
 
     @cached_property
-    def _busiest_mapped_file(self) -> str:
+    def _mapped_files(self) -> list[str]:
+        """Return their kinds, the busiest first."""
         changes = (one for recording in self._recordings() for one in mapped_changes(recording))
-        paths = Counter(one.path for one in changes if one.path)
-        return kind_of_path(legible(paths.most_common(1)[0][0])) if paths else "a removed file"
+        kinds = Counter(kind_of_path(legible(one.path)) for one in changes if one.path)
+        return [kind for kind, _ in kinds.most_common()] or ["a removed file"]
 
     def last_event(self, node: str, time_ns: int) -> Started | Stopped | None:
         """Return the newest start or end of a process of `node`."""
