@@ -94,6 +94,8 @@ EDGES = {
     "cluster/worlds/disks/mounted/daemon_watch.py": "asks a real daemon whether it answers",
     "cluster/worlds/disks/mounted/mount_table.py": "real mounts",
     "cluster/worlds/disks/mounted/held_caller.py": "traces a real thread for a real time",
+    "cluster/worlds/disks/mounted/held_changes.py": "waits at pipes for a real time",
+    "cluster/worlds/disks/mounted/writeback.py": "a thread that syncs real mounts",
     "cluster/worlds/disks/mounted/libfuse.py": "a variable chooses the library",
     "cluster/worlds/disks/mounted/operations.py": "what FUSE calls",
     "cluster/worlds/disks/mounted/power_disk.py": "starts and ends a daemon",
