@@ -146,6 +146,7 @@ def timed_states(habit: str, states: int) -> tuple[list[float], list[str]]:
                 seconds.append(time.monotonic() - began_s)
             if record.outcome != "passed":
                 amiss.append(f"{record.outcome}: {record.what}")
+            amiss += [f"waited out {words}" for words in record.waited_out]
             survey.learn(record)
     return seconds, [*dict.fromkeys(amiss), *SUITE["wrong_gaps"](habit, survey.gaps)]
 
