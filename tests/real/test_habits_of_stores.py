@@ -18,10 +18,10 @@ SUITE = runpy.run_path(str(SYSTEM))
 BEHIND = ["kill follower", "await-writes 150", "await-calm"]
 
 
-def run(store, habit, steps=(), **options):
+def run(store, habit, steps=(), workload="register", **options):
     episode = {"f": "episode", "when": {"kind": "at", "time_s": 1.0}, "value": {"steps": steps}}
     return reprise.run(
-        "register",
+        workload,
         system=str(SYSTEM),
         world="sim",
         options={"habit": habit, "recovery_timeout_s": 4, **options},
@@ -119,3 +119,48 @@ def test_the_correct_store_passes_crash_states_with_each_habit(tmp_path, habit):
     assert (counts["states"], counts["unknown"]) == (6, 0)
     assert counts["losses"]["kill"] > 0
     assert not counts["waited_out"]
+
+
+SNAPSHOT = ["await-writes 20", "maintain n2 snapshot", "await-maintenance", "await-writes 5"]
+RESTART = ["kill n2", "restore n2", "await-ready n2"]
+IN_SNAPSHOT = ["arm-disk n2 kill before rename snapshot.new 1", "maintain n2 snapshot"]
+AWAY = ["lead n1", "kill n2", "await-writes 30", "maintain n1 snapshot", "await-maintenance"]
+CRASH = ["await-crash", "restore n2"]
+AIMED = {
+    "CommitBeforeSnapshot": (
+        [*AWAY, "arm-disk n2 kill before rename snapshot.new 1", "restore n2", *CRASH],
+        "is beyond the log",
+    ),
+    "MarkOutlastsInstall": (
+        [*SNAPSHOT, *AWAY, "arm-disk n2 kill after rename snapshot.new 1", "restore n2", *CRASH],
+        "n2 differs",
+    ),
+    "MarkBeforeSnapshot": ([*SNAPSHOT, *IN_SNAPSHOT, *CRASH], "n2 differs"),
+    "IdleEpochs": (
+        ["lead n1", "await-writes 5", "hold-clients", *[*RESTART, "sleep 2000"] * 4],
+        "the epoch of n2 went from",
+    ),
+    "DiesOfZeros": (
+        ["arm-disk n2 power before fsync */log 1", *CRASH, "await-ready n2"] * 8,
+        "the log has zeros",
+    ),
+    "CleansUpTooMuch": (
+        [*SNAPSHOT, *IN_SNAPSHOT, *CRASH, "await-ready n2", "kill n2", "restore n2"],
+        "the snapshot is gone",
+    ),
+}
+
+
+@pytest.mark.long("bugs")
+@pytest.mark.skipif(os.geteuid() != 0, reason="one habit needs root")
+@pytest.mark.parametrize("defect", AIMED)
+def test_all_habits_together_hide_no_defect_from_a_real_crash(tmp_path, defect):
+    """Otherwise a search that misses one would be blamed wrongly."""
+    steps, words = AIMED[defect]
+    # A large record spans several blocks, so a power loss can tear it in preallocated space.
+    options = {"snapshot_every": 10_000, "value_bytes": 9000 if defect == "DiesOfZeros" else 0}
+    workload = "register" if options["value_bytes"] else "append"
+
+    results = run(tmp_path, f"All+{defect}", [*steps, "await-calm"], workload, **options)
+
+    assert words in " ".join(found["what"] for found in results["evidence"])

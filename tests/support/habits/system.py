@@ -6,7 +6,6 @@
 
 import os
 import runpy
-import shutil
 import time
 import tomllib
 from contextlib import suppress
@@ -105,7 +104,7 @@ class Habits(RaftStore):
         if self.has("RewrittenConfig"):
             node.write("own/node.conf", "0\n")
         if self.user:
-            shutil.chown(own, self.user)
+            own.chmod(0o777)  # in simulation the user is not that of this machine
             for path in (own / "node.key", node.data / "disk.key"):
                 node.run(["sh", "-c", 'umask 077; echo key > "$0"; sync "$0" "${0%/*}"', path])
 
