@@ -146,6 +146,7 @@ def timed_states(habit: str, states: int) -> tuple[list[float], list[str]]:
                 seconds.append(time.monotonic() - began_s)
             if record.outcome != "passed":
                 amiss.append(f"{record.outcome}: {record.what}")
+            amiss += record.waited_out
             survey.learn(record)
     return seconds, [*dict.fromkeys(amiss), *SUITE["wrong_gaps"](habit, survey.gaps)]
 
@@ -156,7 +157,7 @@ def beside_plain(asked: str, states: int) -> bool:
     for habit in ["Server", *(asked.split(",") if asked else [*SUITE["HABITS"], "All"])]:
         seconds, amiss = timed_states(habit, states)
         if not seconds:
-            print(f"{habit:20}no states; {'; '.join(amiss)}", flush=True)
+            print(f"{habit:19} no states; {'; '.join(amiss)}", flush=True)
             if not plain_s:
                 return False
             are_right.append(False)
@@ -166,7 +167,7 @@ def beside_plain(asked: str, states: int) -> bool:
         amiss += ["too slow"] if median(seconds) > limit_s else []
         figures = f"median {median(seconds):.1f} s of at most {limit_s:.1f} s"
         longest = f"longest of {len(seconds)}: {max(seconds):.1f} s"
-        print(f"{habit:20}{'; '.join([figures, longest, *amiss])}", flush=True)
+        print(f"{habit:19} {'; '.join([figures, longest, *amiss])}", flush=True)
         are_right.append(not amiss)
     return all(are_right)
 
