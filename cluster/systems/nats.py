@@ -55,7 +55,7 @@ class Nats(Shipped):
     maintenance = ("hand_over",)
     snapshot_received = "Pausing our apply channel"  # while it fetches the messages of a snapshot
     recovery_timeout_s = 60  # a stream of 2.9 may stay without a leader for 20 s at a time
-    faults = ("kill", "pause", "partition", "upgrade")
+    faults: Sequence[str] = ("kill", "pause", "partition", "upgrade")
     unpromised = "at a power loss before 2.10, which acknowledges a message before it is fsynced"
     source = "https://docs.nats.io/using-nats/developer/develop_jetstream"
     install = "apt-get install nats-server"
@@ -206,7 +206,7 @@ class Client:
             message = await source.next_msg(timeout=None)
             pending = message.metadata.num_pending
             if message.subject != f"{self.stream_name}.{_MARK}":
-                size = message.headers["Nats-Msg-Size"]
+                size = (message.headers or {})["Nats-Msg-Size"]
                 state[str(message.metadata.sequence.stream)] = f"{message.subject}, {size} bytes"
         await source.unsubscribe()
         await self.stream.delete_consumer(self.stream_name, consumer.name)
