@@ -75,7 +75,7 @@ async def carry_set_of_keys(caller: NodeCaller, operation: Operation) -> Any:
     except Unsuccessful as outcome:
         if not any(caller.tried.sampled.values()):
             raise
-        code = ALL_NODES_DID if caller.all_nodes_read else READS_WORKED
+        code = ALL_NODES_DID if caller.all_nodes_answered("read") else READS_WORKED
         raise Unsuccessful(outcome.kind, f"{code}: {outcome}") from None
     found = {one: value for one, value in zip(asked, seen, strict=True) if value is not None}
     for element, value in found.items():

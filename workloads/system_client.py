@@ -5,7 +5,7 @@ Which calls make up an operation is in `workloads.on_systems`; timeouts and revi
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
@@ -111,8 +111,8 @@ class _Tried:
         self.refused: deque[Any] = deque(maxlen=REFUSED_READ)
         self.revisions: list[int] = []
         self.failures: Counter[str] = Counter()
-        self.read_at_first: dict[str, bool] = {}
-        """Node -> whether its first answer to a read came before the first fault."""
+        self.read_at_first: dict[tuple[str, str], bool] = {}
+        """A method that reads, and a node -> whether its first answer came before any fault."""
         self.quick: set[str] = set()
         """The nodes that have answered their reader within its short timeout."""
         self.sample: Any = None
@@ -120,8 +120,8 @@ class _Tried:
         self.sampled: dict[str, bool] = {}
         """Node -> whether a read under load has found such an element."""
         self.final_calls = self.final_answers = 0
-        self.last_reader = ""
-        """The node that has last answered a final read."""
+        self.last_readers: defaultdict[str, list[str]] = defaultdict(list)
+        """A method that reads -> the nodes that have answered it after the load."""
         self.servers, self.read_servers = _Servers(), _Servers()
         """Followers may pass writes on, and yet refuse reads."""
 
@@ -160,7 +160,9 @@ class NodeCaller:
         self._clients = clients
         self._thread = process % (clients.period or clients.threads + clients.readers)
         self._is_reader = self._thread >= clients.threads
-        self._was_refused = self._was_read = False
+        self._was_refused = False
+        self._failed_read = ""
+        """The method of its last call that failed, if that only reads."""
         self._failures = 0
         """How many of its final calls in a row have failed."""
         self.tried = tried
@@ -183,10 +185,9 @@ class NodeCaller:
         """Whether the load is over."""
         return self._timeouts.is_final
 
-    @property
-    def all_nodes_read(self) -> bool:
-        """Whether every node has answered a read before the first fault."""
-        return all(map(self.tried.read_at_first.get, client_nodes(self.world)))
+    def all_nodes_answered(self, method: str) -> bool:
+        """Return whether every node has answered this read before the first fault."""
+        return all(self.tried.read_at_first.get((method, one)) for one in client_nodes(self.world))
 
     def require_healthy_node(self) -> None:
         """Fail if the node need not catch up, so that waiting for it proves nothing."""
@@ -220,12 +221,8 @@ class NodeCaller:
         """
         node, is_final = self.node, self._timeouts.is_final
         server = self.tried.servers.only_one()
-        if is_final and self._was_read:
-            server = server or self.tried.read_servers.only_one()
-        if is_final and self.all_nodes_read:
-            server = ""  # all nodes serve reads, so each must answer for itself
-        elif is_final and not server and self._failures > FAILURES_AT_ONCE:
-            server = self.tried.last_reader  # a short history cannot tell that only one serves
+        if is_final and self._failed_read:
+            server = self._server_of_last_read(self._failed_read)
         if server and (is_final or (self._was_refused and not self._stays())):
             node = self._home if node == server else server
         lost = [*damaged_nodes(self.world.trace()), *given_up(self.world)] if is_final else []
@@ -233,6 +230,19 @@ class NodeCaller:
             others = [one for one in client_nodes(self.world) if one not in lost] or [node]
             node = others[self.tried.failures.total() % len(others)]
         self.go_to(node)
+
+    def _server_of_last_read(self, method: str) -> str:
+        """Return the node to ask in place of its own; ``""`` if that must answer for itself."""
+        tried, answered = self.tried, self.tried.last_readers[method]
+        if self.all_nodes_answered(method):
+            return ""
+        if server := tried.servers.only_one() or tried.read_servers.only_one():
+            return server
+        # The history is too short to tell, or followers refuse only this kind of read.
+        may_be_late = (method, self.node) in tried.read_at_first
+        if self.node in answered or (may_be_late and self._failures <= FAILURES_AT_ONCE):
+            return ""
+        return "".join(answered[-1:])
 
     def go_to(self, node: str) -> None:
         """Send the next calls to `node`."""
@@ -287,7 +297,7 @@ class NodeCaller:
         reply = await connection.invoke(method, arguments, timeout_ns)
         took_ns = self._now_ns() - began_ns
         self._timeouts.record(self.node, took_ns, succeeded=reply.status == "ok")
-        self._note_call(reads=reads, succeeded=reply.status == "ok")
+        self._note_call(method if reads else "", succeeded=reply.status == "ok")
         if reply.status == "ok":
             self.tried.succeeded(self.node, reads=reads)
             if self._is_reader and took_ns < short_ns:
@@ -295,7 +305,7 @@ class NodeCaller:
             return reply.value
         if reply.code == BAD_REPLY:
             raise WrongAnswer(reply.message)
-        self._was_refused, self._was_read = reply.definite, reads
+        self._was_refused, self._failed_read = reply.definite, method if reads else ""
         self.tried.failures[self.node] += 1
         if self.tried.failures[self.node] > FAILURES_AT_ONCE:
             await self.world.sleep(BACKOFF_NS)
@@ -308,16 +318,17 @@ class NodeCaller:
         # A node that has never answered quickly may just be slow, and a single one has no stand-in.
         return self.node in self.tried.quick and len(self._clients.nodes) > 1
 
-    def _note_call(self, *, reads: bool, succeeded: bool) -> None:
+    def _note_call(self, read: str, *, succeeded: bool) -> None:
         tried = self.tried
         if self.is_final:
             tried.final_calls += 1
             tried.final_answers += succeeded
-            tried.last_reader = self.node if reads and succeeded else tried.last_reader
+            if read and succeeded and self.node not in tried.last_readers[read]:
+                tried.last_readers[read].append(self.node)
             self._failures = 0 if succeeded else self._failures + 1
-        elif reads and succeeded and self.node not in tried.read_at_first:
+        elif read and succeeded and (read, self.node) not in tried.read_at_first:
             had_fault = any(isinstance(one, Fault | Stopped) for one in self.world.trace())
-            tried.read_at_first[self.node] = not had_fault
+            tried.read_at_first[read, self.node] = not had_fault
 
     def _connect(self) -> SystemConnection:
         connection = cast("SystemConnection", self.world.connect(self.node))

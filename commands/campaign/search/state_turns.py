@@ -30,6 +30,8 @@ from harness.records.cluster_states import StateCounts
 _FOR_SEEDS_S, _LONG_BUDGET_S = 60.0, 180.0
 """In a search that is not long, states wait so long: the first seeds find most."""
 BUDGET_MIN_S: Final = _FOR_SEEDS_S + 10
+_EXPLORATION_S: Final = 270.0
+"""Without a budget, no partial loss or second life begins later, so that five minutes will do."""
 _FURTHER_SHARE: Final = 1 / 4
 """Once each kind was tried, other seeds promise more."""
 _LIFE_S: Final = 20.0
@@ -137,7 +139,9 @@ class StateTurns:
             self._lives == len(self._turns) and not self._needs_life
         )
         if self._only:
-            return self._begun < self._only.states_max and (is_first_round or bool(self._budget_s))
+            is_cheap = self._lives < len(self._turns) or self.survey.has_new_and_cheap
+            goes_on = is_first_round and (is_cheap or self._own_s < _EXPLORATION_S)
+            return self._begun < self._only.states_max and (goes_on or bool(self._budget_s))
         all_s = sum(self.spent_s.values())
         if is_first_round or not all(map(self.survey.was_tried, self.survey.newest)):
             return self._own_s <= STATES_SHARE_MAX * (self._budget_s or all_s)

@@ -233,6 +233,32 @@ def test_the_second_recording_comes_before_the_dear_states_of_the_first():
     assert all(turns.survey.was_tried(goal.name) for goal in turns.survey.goals)
 
 
+def test_an_exploration_without_a_budget_tries_dear_states_only_in_its_first_minutes():
+    """It tries the others however long they take."""
+    turns, orders = StateTurns(replace(PLAN, draws={}), None, OnlyStates(power=True)), []
+    turns.next_life(1, 1, inf)
+    turns.take_life(life_with(), 20)
+    turns.spend(300.0, [RECORDING])
+
+    while attempt := turns.next_state():
+        turns.survey.learn(ended(attempt.state))
+        orders += [attempt.state] if attempt.goals else []
+
+    assert {*ways_of(orders)} == {"kill", "power loss"}
+
+
+def test_only_the_third_recording_that_ends_before_its_control_ends_all_states():
+    """Until then, a gap names the stages that they lack."""
+    survey, blocked = Survey(power=False), []
+
+    for _ in range(3):
+        survey.take(replace(life_with(), stages=STAGES[:1]))
+        blocked.append(survey.is_blocked)
+        assert CRASH_OF_ALL in survey.gaps[0]
+
+    assert blocked == [False, False, True]
+
+
 def test_the_test_of_a_fix_has_second_lives_only_if_one_has_failed():
     """They take three times as long."""
     orders = [one for one in tried(survey_of(life_with())) if one.state.crash.kind == INSTALL]

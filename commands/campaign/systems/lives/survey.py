@@ -41,6 +41,8 @@ from nemesis.episodes.life import CRASH_OF_ALL, STAGE
 _FURTHER_ROUNDS: Final = 2
 """Then a new recording is worth more, with its other workload and timing."""
 _AIMED_MOMENTS: Final = 8
+_WITHOUT_CONTROL_MAX: Final = 3
+"""A bug that needs luck may end a recording before its control, and spare the next."""
 
 
 class Survey:
@@ -61,6 +63,7 @@ class Survey:
         self._unproven: StateQueue | None = None
         """That whose control is under way."""
         self._under_way: Counter[str] = Counter()
+        self._without_control = 0
         self._gaps: dict[str, None] = {}
         self._stages: dict[str, str] = {}
         """Each stage -> why no recording has it; empty if one has."""
@@ -191,15 +194,14 @@ class Survey:
     def _control_of(self, life: Life) -> Crash | None:
         """Note the gaps of `life`, and return its control if it can have states."""
         obstacle = life.obstacle
-        if (beside := life.data_in_folder()) and not obstacle:
-            lack = f"no crash state is aimed at {beside}, or loses a write to it"
-            self._gaps[f"{lack}: keep it in the node's data"] = None
         if life.mapped_file() and not self._has_power:
             obstacle = obstacle or life.why_no_kill()
         stage = next((stage for stage in life.stages if stage.name == CRASH_OF_ALL), None)
+        self._without_control += stage is None
         if obstacle or stage is None:
             reason = life.dropped_stages().get(CRASH_OF_ALL, "it was not planned")
-            self._block(obstacle or f"the recording lacks the {CRASH_OF_ALL}: {reason}")
+            if obstacle or self._without_control >= _WITHOUT_CONTROL_MAX:
+                self._block(obstacle or f"the recording lacks the {CRASH_OF_ALL}: {reason}")
             return None
         if beside := life.data_in_folder():
             lack = f"no crash state is aimed at {beside}, or loses a write to it"
