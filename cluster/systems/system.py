@@ -162,7 +162,7 @@ class Service(ABC):
         for base in cls.__mro__[1:]:
             if base.__module__ != __name__:
                 continue
-            for name in vars(base):
+            for name in vars(base).keys() - {"command", "client"}:
                 usual = getattr(base, name, None)
                 if isfunction(usual) and getattr(cls, name) is None:
                     setattr(cls, name, usual)
