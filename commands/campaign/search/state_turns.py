@@ -26,6 +26,7 @@ from commands.campaign.systems.lives.life import Life
 from commands.campaign.systems.lives.survey import Survey
 from harness.checkers.run.episode_facts import INSTALLED
 from harness.records.cluster_states import StateCounts
+from nemesis.episodes.life import CRASH_OF_ALL, NEW_LEADER, STAGE
 
 _FOR_SEEDS_S, _LONG_BUDGET_S = 60.0, 180.0
 """In a search that is not long, states wait so long: the first seeds find most."""
@@ -81,6 +82,8 @@ class StateTurns:
         self._crashes: dict[int, list[str]] = {}
         """The goals that each turn has brought."""
         self._life_s = _LIFE_S
+        self._left_out: set[str] = set()
+        """The stage in which a recording got stuck before its control."""
         self._is_late = False
         """Whether too little time was left for a recording."""
         self.spent_s: defaultdict[Kind, float] = defaultdict(float)
@@ -174,10 +177,20 @@ class StateTurns:
         unused = (turn for turn in chain(self._turns, count()) if turn not in self._used)
         self._used.append(turn := next(unused))
         scenario, goals = self._plan.scenario(turn, seed), (_goal_of(turn),)
-        return turn, Attempt(number, scenario, is_recorded=True, goals=goals)
+        faults = [one for one in scenario.faults if one.value[STAGE] not in self._left_out]
+        return turn, Attempt(
+            number, replace(scenario, faults=faults), is_recorded=True, goals=goals
+        )
 
     def take_life(self, life: Life | None, took_s: float) -> None:
         """Take what a recorded run has left."""
+        dropped = [*life.dropped_stages()] if life else []
+        if life and dropped[:2] == [NEW_LEADER, CRASH_OF_ALL]:
+            # A bug there may stop every recording, so this turn is recorded again without it.
+            self._left_out.add(NEW_LEADER)
+            self.survey.note_stages(life)
+            self._used.pop()
+            return
         self._lives_taken += 1
         if life:
             if any(INSTALLED in stage.effects for stage in life.stages):

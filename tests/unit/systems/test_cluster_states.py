@@ -37,7 +37,7 @@ from harness.history.operation import Operation
 from harness.records.fix_evidence import missing_evidence
 from harness.run_result import RunResult, Summary
 from harness.scenario import Scenario
-from nemesis.episodes.life import CATCHING_UP, CRASH_OF_ALL, NEW_MEMBER, UNDER_LOAD
+from nemesis.episodes.life import CATCHING_UP, CRASH_OF_ALL, NEW_LEADER, NEW_MEMBER, UNDER_LOAD
 from reports.tested import gap_phrases, states_phrase
 
 MS = 1_000_000
@@ -247,16 +247,21 @@ def test_an_exploration_without_a_budget_tries_dear_states_only_in_its_first_min
     assert {*ways_of(orders)} == {"kill", "power loss"}
 
 
-def test_only_the_third_recording_that_ends_before_its_control_ends_all_states():
-    """Until then, a gap names the stages that they lack."""
-    survey, blocked = Survey(power=False), []
+def test_a_recording_that_is_stuck_before_its_control_is_made_again_without_that_stage():
+    """A gap names the stage."""
+    turns = StateTurns(PLAN, 180.0)
+    _, first = turns.next_life(1, 1, 180.0)
+    turns.take_life(replace(life_with(), scenario=first.scenario, stages=STAGES[:1]), 100.0)
 
-    for _ in range(3):
-        survey.take(replace(life_with(), stages=STAGES[:1]))
-        blocked.append(survey.is_blocked)
-        assert CRASH_OF_ALL in survey.gaps[0]
+    turn, second = turns.next_life(2, 2, 80.0)
+    names = [fault.value["stage"] for fault in second.scenario.faults]
+    stages = [*STAGES, *(Stage(name, 9000 * MS, 9000 * MS) for name in names)]
+    turns.take_life(replace(life_with(), scenario=second.scenario, stages=stages), 20.0)
 
-    assert blocked == [False, False, True]
+    assert (turn, NEW_LEADER in names, turns.has_states) == (0, False, True)
+    assert turns.survey.gaps == [
+        f"the crash states lack {NEW_LEADER}: the nodes did not recover in the stage '{NEW_LEADER}'"
+    ]
 
 
 def test_the_test_of_a_fix_has_second_lives_only_if_one_has_failed():

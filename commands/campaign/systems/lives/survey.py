@@ -41,8 +41,6 @@ from nemesis.episodes.life import CRASH_OF_ALL, STAGE
 _FURTHER_ROUNDS: Final = 2
 """Then a new recording is worth more, with its other workload and timing."""
 _AIMED_MOMENTS: Final = 8
-_WITHOUT_CONTROL_MAX: Final = 3
-"""A bug that needs luck may end a recording before its control, and spare the next."""
 
 
 class Survey:
@@ -63,7 +61,6 @@ class Survey:
         self._unproven: StateQueue | None = None
         """That whose control is under way."""
         self._under_way: Counter[str] = Counter()
-        self._without_control = 0
         self._gaps: dict[str, None] = {}
         self._stages: dict[str, str] = {}
         """Each stage -> why no recording has it; empty if one has."""
@@ -105,13 +102,17 @@ class Survey:
         """Plan the new kinds of `life`, or those that its scenario aims at. Those of earlier nights
         follow if it `repeats`, and other moments if it `goes_further`.
         """
+        self.note_stages(life)
+        if control := self._control_of(life):
+            planned = self._plan(life, repeats=repeats, goes_further=goes_further)
+            self._queues.append(StateQueue(life, [Planned(NEW_AND_CHEAP, "", control), *planned]))
+
+    def note_stages(self, life: Life) -> None:
+        """Count a recording, and name the stages that it lacks until another has them."""
         self.recordings += 1
         for stage, reason in life.dropped_stages().items():
             self._stages.setdefault(stage, reason)
         self._stages |= {stage.name: "" for stage in life.stages}
-        if control := self._control_of(life):
-            planned = self._plan(life, repeats=repeats, goes_further=goes_further)
-            self._queues.append(StateQueue(life, [Planned(NEW_AND_CHEAP, "", control), *planned]))
 
     def next_order(self) -> StateOrder | None:
         """Return the next state; None if there is none for now."""
@@ -197,11 +198,9 @@ class Survey:
         if life.mapped_file() and not self._has_power:
             obstacle = obstacle or life.why_no_kill()
         stage = next((stage for stage in life.stages if stage.name == CRASH_OF_ALL), None)
-        self._without_control += stage is None
         if obstacle or stage is None:
             reason = life.dropped_stages().get(CRASH_OF_ALL, "it was not planned")
-            if obstacle or self._without_control >= _WITHOUT_CONTROL_MAX:
-                self._block(obstacle or f"the recording lacks the {CRASH_OF_ALL}: {reason}")
+            self._block(obstacle or f"the recording lacks the {CRASH_OF_ALL}: {reason}")
             return None
         if beside := life.data_in_folder():
             lack = f"no crash state is aimed at {beside}, or loses a write to it"
