@@ -1,8 +1,9 @@
-"""The words for a node that starts on an older copy of its disk."""
+"""The words for a node that starts on an older copy of its disk, or on an empty one."""
 
 from typing import Final
 
 MUST_REFUSE, MUST_CATCH_UP = "refuse", "catch up"
-"""The values of `System.on_old_disk`."""
-OLD_DISK: Final = "disk-old"
-"""The action in the trace, if the system has one of these. Otherwise such a disk is damaged."""
+"""The values of `System.on_old_disk` and `System.on_wiped_disk`."""
+OLD_DISK, WIPED_DISK = "disk-old", "disk-empty"
+"""The actions in the trace, if the system has one of these. Otherwise such a disk is damaged."""
+PROMISED_DISKS: Final = (OLD_DISK, WIPED_DISK)

@@ -316,6 +316,17 @@ class Repaired(_Fact, frozen=True, tag="repaired"):
     error: str = ""
 
 
+class Restored(_Fact, frozen=True, tag="restored"):
+    """All nodes were killed at `began_ns` and wiped, and now have a backup in place of their data.
+
+    It was saved at `saved_at`, which had applied all that was acknowledged until `applied_ns`.
+    """
+
+    began_ns: int
+    saved_at: str
+    applied_ns: int
+
+
 class ExitExcused(_Fact, frozen=True, tag="exit_excused"):
     """This incarnation ended by itself while the node `needed` was away, or just afterwards.
 
@@ -468,6 +479,7 @@ Event = (
     | WorkLost
     | ZerosLeft
     | Repaired
+    | Restored
     | ExitExcused
     | Asserted
     | AssertionsUnread

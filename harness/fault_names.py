@@ -40,6 +40,7 @@ _OF_ABILITIES: Final = {
     "disk-faults": "disk",
     "file-faults": "damage",
     "old-disks": "roll-back",
+    "wipes": "wipe",
     "process-kills": "kill-process",
 }
 _VERB: Final = re.compile(r"\S+")

@@ -25,6 +25,7 @@ TOP_FOLDER: Final = "."
 
 _AT_FILES: Final = re.compile(r"(.+?) at (\w+) of (.*) while (.+)", re.DOTALL)
 _OF_CHILD: Final = re.compile(r"(.+) of child (\d) while (\w+)")
+_AFTER_MAINTENANCE: Final = re.compile(r"(.+) after the operation (.+)")
 
 
 class FilePlace(NamedTuple):
@@ -48,7 +49,16 @@ class ChildPlace(NamedTuple):
         return f"of child {self.number} while {self.moment}"
 
 
-Place = FilePlace | ChildPlace
+class MaintenancePlace(NamedTuple):
+    """The time just after the maintenance operation with this `name`."""
+
+    name: str
+
+    def __str__(self) -> str:
+        return f"after the operation {self.name}"
+
+
+Place = FilePlace | ChildPlace | MaintenancePlace
 
 
 def fault_and_place(words: str) -> tuple[str, Place | None]:
@@ -57,6 +67,8 @@ def fault_and_place(words: str) -> tuple[str, Place | None]:
         return found[1], FilePlace(found[2], found[3], found[4])
     if found := _OF_CHILD.fullmatch(words):
         return found[1], ChildPlace(int(found[2]), found[3])
+    if found := _AFTER_MAINTENANCE.fullmatch(words):
+        return found[1], MaintenancePlace(found[2])
     return words, None
 
 

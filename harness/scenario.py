@@ -157,6 +157,8 @@ class StateAim(
     """This kind comes first, at several moments."""
     loss: Literal["kill", "power loss", "partial loss"] = "kill"
     second_life: bool = False
+    upgrade: bool = False
+    """Whether the next version has started on it."""
     causes: tuple[str, ...] = ()
     """The run ends at the first state that has one of these."""
     effects: tuple[str, ...] = ()

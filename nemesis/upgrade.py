@@ -11,12 +11,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, ClassVar, cast
 
+import msgspec
+
 from cluster.worlds.world import Versions, World
 from harness.checkers.run.missed_faults import FAILURE
 from harness.generator import SECOND_NS, Context, Generatorish, cycle, limit, once, stagger
 from harness.generator import nemesis as on_nemesis
 from harness.history.operation import Operation
-from nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, drawn
+from nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, Target
 from nemesis.package import ListedNemesis, Package
 from nemesis.ready import until_ready
 from nemesis.targets import shuffled, targets_of
@@ -29,13 +31,19 @@ class _Upgrade(Arguments, kw_only=True):
     pause_ns: Nanoseconds = 0
 
 
+class _OfAnyNodes(_Upgrade, kw_only=True):
+    """Those that a random schedule drew, or else all of the system's own."""
+
+    target: Target = "all"
+    order: list[str] = msgspec.field(default_factory=list)
+
+
 class UpgradeNemesis(ListedNemesis):
     """Restart nodes with another version."""
 
-    faults: ClassVar = {
-        "upgrade": FaultKind({"kill", "versions"}, untargeted=drawn(_Upgrade), targeted=_Upgrade),
-        "downgrade": FaultKind({"kill", "versions"}, untargeted=drawn(_Upgrade), targeted=_Upgrade),
-    }
+    faults: ClassVar = dict.fromkeys(
+        _STEPS, FaultKind({"kill", "versions"}, untargeted=_OfAnyNodes, targeted=_Upgrade)
+    )
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Restart the targets; the completion has those with another version than before as
@@ -45,9 +53,11 @@ class UpgradeNemesis(ListedNemesis):
         versions = cast("Versions", world)
         changed: dict[str, str] = {}
         waiting: Mapping[str, str] = {}
-        for node in await targets_of(world, value):
+        every = {"target": "all", "order": world.nodes}
+        for node in await targets_of(world, every | value):
             present = versions.version_of(node)
-            version = value.get("version") or _next(versions.versions, present, _STEPS[operation.f])
+            following = next_version(versions.versions, present, _STEPS[operation.f])
+            version = value.get("version") or following
             if version == present:
                 continue
             await world.kill(node)
@@ -70,7 +80,8 @@ class UpgradeNemesis(ListedNemesis):
         """Nothing to undo: every node keeps its version until the end of the run."""
 
 
-def _next(versions: tuple[str, ...], present: str, step: int) -> str:
+def next_version(versions: tuple[str, ...], present: str, step: int) -> str:
+    """Return the version that is `step` places newer, or else the last in that direction."""
     place = versions.index(present) + step
     return versions[min(max(place, 0), len(versions) - 1)]
 

@@ -8,6 +8,7 @@ def state_phrase(crash: ClusterCrash) -> str:
     """Return how and when all nodes were crashed."""
     how = "a kill" if crash.loss == "kill" else "a power loss"
     words = f"{how} of all nodes at {crash.at_ns / 1e9:.3f} s, in the stage “{crash.stage}”"
+    words += f"; then version {crash.upgrade} starts" if crash.upgrade else ""
     later = "; then a second life with restarts, writes and maintenance"
     return words + later if crash.second_life else words
 

@@ -33,6 +33,7 @@ _NOUNS: Final = {
     "disk-stale": ("return to old files", "returns to old files"),
     "disk-old": ("old disk", ""),
     "disk-wipe": ("wiped disk", ""),
+    "disk-empty": ("empty disk", ""),
     "disk-swap": ("swapped disk", ""),
     "disk-short": ("disk with short reads", "disks with short reads"),
     "disk-misdirect": ("misdirected write", ""),
@@ -43,6 +44,7 @@ _NOUNS: Final = {
     "clock-rate": ("drifting clock", ""),
     "clock-set": ("wrong clock", ""),
     "remove": ("removal of a member", "removals of a member"),
+    "add-learner": ("join without a vote", "joins without a vote"),
     "add": ("addition of a member", "additions of a member"),
     "membership-change": ("change of members", "changes of members"),
 }

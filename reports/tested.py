@@ -105,6 +105,7 @@ def states_phrase(search: Summary) -> str:
     further = {
         "partial losses": counts.kinds_with_partial_loss,
         "a second life": counts.kinds_with_second_life,
+        "an upgrade": counts.kinds_with_upgrade,
     }
     had = [f"{what} at {kinds:,}" for what, kinds in further.items() if kinds is not None]
     words += f"; {' and '.join(had)} of the kinds" if had else ""

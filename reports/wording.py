@@ -38,6 +38,7 @@ from cluster.trace import (
     ReadConfirmed,
     Reconfigured,
     Repaired,
+    Restored,
     RoleChanged,
     SnapshotTaken,
     Started,
@@ -541,6 +542,7 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     WorkLost: _work_lost,
     ZerosLeft: _zeros_left,
     Repaired: _repaired,
+    Restored: lambda event: f"was wiped, and got the backup that {event.saved_at} had saved",
     Backtrace: _backtrace,
     ExitExcused: _exit_excused,
 }

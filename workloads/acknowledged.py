@@ -8,6 +8,8 @@ the history.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from collections.abc import Callable
+from copy import deepcopy
 from itertools import count
 from typing import Any
 
@@ -89,6 +91,22 @@ class Acknowledged:
                 self.grant = None
         if operation.f in ("add", "enqueue", "transfer"):
             self._last_write = operation
+
+    def checkpoint(self, *, is_kept: bool) -> Callable[[], None]:
+        """See `cluster.worlds.run_signals.Memory`. The keys stay, and are read back."""
+        step = next(self._steps) if is_kept else -1
+        known = self if is_kept else Acknowledged(self._workload, self._carry)
+        then = deepcopy((known._elements, known._delivered, known._balances, known.lists))  # noqa: SLF001 - its own class
+
+        def go_back() -> None:
+            self._elements, self._delivered, self._balances, lists = deepcopy(then)
+            self.lists = {key: lists.get(key, set()) for key in self.lists}
+            for changes in self._changes.values():
+                changes[:] = [
+                    one._replace(returned=NEVER) if one.returned > step else one for one in changes
+                ]
+
+        return go_back
 
     def is_settled(self, read: Operation) -> bool:
         """Return whether a final read shows all that is due, so that waiting can change nothing."""

@@ -446,6 +446,8 @@ def _with_ending(
 ) -> tuple[Workload, OnSystem]:
     """Return `workload` and its `variant` with `workloads.ending` and its checkers."""
     known, limit_ns = Acknowledged(workload.name, variant.carry), read_limits.recovery_ns
+    if clients.signals:
+        clients.signals.memories.append(known)
     final = workload.final_generator
     if workload.name == "append":
         final = all_lists(known, FIRST_LIST if clients.is_joint else 0)

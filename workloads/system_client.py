@@ -110,6 +110,7 @@ class _Tried:
         self.sent: dict[Any, None] = {}
         self.refused: deque[Any] = deque(maxlen=REFUSED_READ)
         self.revisions: list[int] = []
+        self.restores = 0
         self.failures: Counter[str] = Counter()
         self.read_at_first: dict[tuple[str, str], bool] = {}
         """A method that reads, and a node -> whether its first answer came before any fault."""
@@ -163,6 +164,7 @@ class NodeCaller:
         self._was_refused = False
         self._failed_read = ""
         """The method of its last call that failed, if that only reads."""
+        self._restores = 0
         self._failures = 0
         """How many of its final calls in a row have failed."""
         self.tried = tried
@@ -289,6 +291,7 @@ class NodeCaller:
     ) -> Any:
         if may_go := getattr(connection, "reads_go" if reads else "writes_go", None):
             await may_go.wait()
+        self._follow_restores()
         began_ns = self._now_ns()
         timeout_ns = self._timeouts.of_call(self.node, began_ns)
         short_ns = timeout_ns // READER_IMPATIENCE
@@ -311,6 +314,16 @@ class NodeCaller:
             await self.world.sleep(BACKOFF_NS)
         definite = reply.definite or reads
         raise Unsuccessful("fail" if definite else "info", f"{reply.code}: {reply.message}")
+
+    def _follow_restores(self) -> None:
+        """A client may have events or a login from before a restore, and revisions begin anew."""
+        restores = self._clients.signals.restores if self._clients.signals else 0
+        if self._restores != restores:
+            self._restores = restores
+            self._connection.close()  # its next call makes a new client
+        if self.tried.restores != restores:
+            self.tried.restores = restores
+            self.tried.revisions.clear()
 
     def _is_impatient(self) -> bool:
         if not self._is_reader or self.is_final:

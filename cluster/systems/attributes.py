@@ -7,6 +7,7 @@ import os
 import re
 import reprlib
 from collections.abc import Callable, Collection, Mapping
+from itertools import permutations
 from typing import Any
 
 from cluster.node_names import OWN
@@ -59,7 +60,13 @@ _TEXT: Rule = (_is_text, "text")
 _COMMAND: Rule = (is_command, 'a list of texts, such as ["mydb", "--port", "7000"]')
 _TEXTS: Rule = (_table_of(_is_text), "a table of texts")
 _TIMEOUT: Rule = (lambda value: _is_seconds(value) and value > 0, "a number of seconds above 0")
-_PATTERNS = ("snapshot_received", "old_disk_message")
+_PATTERNS = ("snapshot_received", "old_disk_message", "wiped_disk_message")
+_REFUSALS = {"old_disk_message": "on_old_disk", "wiped_disk_message": "on_wiped_disk"}
+HOOKS = (
+    *("prepare", "setup", "ready", "after_start", "repair"),
+    *("remove_member", "add_member", "promote_member", "save_backup", "restore_backup"),
+)
+"""The methods that are lists of commands in TOML."""
 
 _ATTRIBUTES: Mapping[str, Rule] = {
     **dict.fromkeys(("name", "user", "source", "install", "image", "dockerfile"), _TEXT),
@@ -73,9 +80,12 @@ _ATTRIBUTES: Mapping[str, Rule] = {
     ),
     "maintenance": (_list_of(lambda one: isinstance(one, str)), "a list of methods of the client"),
     **dict.fromkeys(_PATTERNS, (lambda value: isinstance(value, str), "a regular expression")),
-    "on_old_disk": (
-        lambda value: value in ("", MUST_REFUSE, MUST_CATCH_UP),
-        f'"{MUST_REFUSE}" or "{MUST_CATCH_UP}"',
+    **dict.fromkeys(
+        _REFUSALS.values(),
+        (
+            lambda value: value in ("", MUST_REFUSE, MUST_CATCH_UP),
+            f'"{MUST_REFUSE}" or "{MUST_CATCH_UP}"',
+        ),
     ),
     "files_without_data": (_list_of(_is_text), 'a list of patterns, such as ["*-shm"]'),
     "shares_data": (_list_of(lambda one: isinstance(one, str)), "a list of workloads"),
@@ -88,7 +98,10 @@ _ATTRIBUTES: Mapping[str, Rule] = {
     "faults": (is_command, "a list of names"),
     "settle_s": (_is_seconds, "a number of seconds from 0"),
     **dict.fromkeys(
-        ("may_exit", "in_order", "assertions", "majority_serves", "one_log"),
+        (
+            *("may_exit", "in_order", "assertions", "majority_serves", "one_log"),
+            *("restores_online", "upgrades_after_crash", "may_downgrade"),
+        ),
         (lambda value: isinstance(value, bool), "true or false"),
     ),
     **dict.fromkeys(
@@ -106,16 +119,13 @@ _KEYS: Mapping[str, Rule] = {
     "redis_commands": (is_command, 'a list of texts, such as ["SADD", "SMEMBERS"]'),
     "environment": _TEXTS,
     **dict.fromkeys(
-        ("prepare", "setup", "ready", "after_start", "repair", "remove_member", "add_member"),
+        HOOKS,
         (_list_of(is_command), 'a list of commands, such as [["mydb", "--init"]]'),
     ),
 }
 """The keys of a system in TOML, where methods are values too."""
 
-_METHODS = (
-    *("command", "client", "prepare", "setup", "environment", "ready", "launcher"),
-    *("after_start", "repair", "remove_member", "add_member"),
-)
+_METHODS = ("command", "client", "environment", "launcher", *HOOKS)
 _NUMBERS = ("nodes", "port", "settle_s", "timeout_s", "ready_timeout_s", "stop_timeout_s")
 _TABLES = ("options", "promises", "versions", "faults", "sizes", "draws", "maintenance")
 _SERVICE_NAME = re.compile(r"[a-z][a-z0-9]{0,19}")
@@ -140,10 +150,16 @@ def check_values(values: Mapping[str, Any]) -> None:
         except (re.error, RecursionError, OverflowError) as error:
             shown = reprlib.repr(pattern)
             raise ValueError(f"{name}: {shown} is no regular expression: {error}") from None
-    if values.get("old_disk_message") and values.get("on_old_disk") != MUST_REFUSE:
-        raise ValueError(
-            f'old_disk_message: it has no effect without on_old_disk = "{MUST_REFUSE}"'
-        )
+    for message, promise in _REFUSALS.items():
+        if values.get(message) and values.get(promise) != MUST_REFUSE:
+            raise ValueError(f'{message}: it has no effect without {promise} = "{MUST_REFUSE}"')
+
+
+def check_backups(hooks: Collection[str]) -> None:
+    """Raise ValueError if a system with these `hooks` has only one of those for backups."""
+    for one, other in permutations(("save_backup", "restore_backup")):
+        if one in hooks and other not in hooks:
+            raise ValueError(f"{one}: it has no effect without {other}")
 
 
 def check_service_name(name: object, options: Collection[str]) -> None:
@@ -163,6 +179,7 @@ def check_attributes(kind: type[System]) -> None:
     A property is not examined, and None may stand for a text or list that is empty.
     """
     _check_class(kind)
+    check_backups([name for name in HOOKS if getattr(kind, name) is not getattr(System, name)])
     given: object = kind.services
     if any(map(names_a_service, given if isinstance(given, list | tuple) else [given])):
         raise ValueError('services: write a table of classes, such as {"etcd": Etcd}')

@@ -27,7 +27,7 @@ import msgspec
 from cluster.decoding import prepared
 from cluster.node_names import OWN
 from cluster.systems import maelstrom
-from cluster.systems.attributes import check_service_name, check_values
+from cluster.systems.attributes import HOOKS, check_backups, check_service_name, check_values
 from cluster.systems.dependency import dependency
 from cluster.systems.placeholders import filled, unknown_placeholders
 from cluster.systems.protocols import PROTOCOLS
@@ -39,10 +39,12 @@ from cluster.systems.weaknesses import OF_ANY_SERVICE
 
 OF_REPLICAS = (
     *("snapshot_received", "on_old_disk", "old_disk_message", "majority_serves"),
-    *("one_log", "files_without_data"),
+    *("one_log", "files_without_data", "on_wiped_disk", "wiped_disk_message"),
 )
+_OF_OPERATORS = ("restores_online", "upgrades_after_crash", "may_downgrade")
+_OPTIONAL_HOOKS = ("remove_member", "promote_member", "save_backup", "restore_backup")
 _MAELSTROM = "maelstrom"
-_FURTHER_PLACEHOLDERS = ("value_bytes", "slow", "rejoined", "member")
+_FURTHER_PLACEHOLDERS = ("value_bytes", "slow", "rejoined", "member", "backup")
 
 _Value = str | int | float | bool
 _Convert = Callable[[Any, Any], Any]
@@ -84,12 +86,20 @@ class Description(ServiceDescription, frozen=True, kw_only=True):
     versions: dict[str, str | list[str]] = {}
     remove_member: list[list[str]] = []
     add_member: list[list[str]] = []
+    promote_member: list[list[str]] = []
+    save_backup: list[list[str]] = []
+    restore_backup: list[list[str]] = []
+    restores_online: bool = False
+    upgrades_after_crash: bool = False
+    may_downgrade: bool = False
     options: dict[str, _Value | Annotated[list[_Value], msgspec.Meta(min_length=1)]] = {}
     draws: dict[str, list[_Value]] = {}
     maintenance: list[str] | None = None
     snapshot_received: str = ""
     on_old_disk: str = ""
     old_disk_message: str = ""
+    on_wiped_disk: str = ""
+    wiped_disk_message: str = ""
     majority_serves: bool = False
     one_log: bool = False
     files_without_data: list[str] = []
@@ -170,9 +180,9 @@ class DescribedService(Service):
     def _client(self, node: Node) -> Any:
         return self._filled(self.description.client, node)
 
-    def _run(self, commands: Sequence[Sequence[str]], node: Node) -> None:
+    def _run(self, commands: Sequence[Sequence[str]], node: Node, **more: str) -> None:
         for command in commands:
-            node.run(self._filled(command, node))
+            node.run(self._filled(command, node, **more))
 
     def _filled(self, words: Sequence[str], node: Node, **more: str) -> list[str]:
         load = {"value_bytes": self.value_bytes, "slow": str(self.slow).lower()}
@@ -189,13 +199,24 @@ class _Described(DescribedService, System):
     """Words in braces that the programs get as they stand, unless they name a node."""
 
     def _remove_member(self, node: Node, members: Sequence[Node]) -> None:
-        """Run the commands on another member, with the placeholders of `node`."""
-        for command in self.description.remove_member:
-            members[0].run(self._filled(command, node, member=members[0].address))
+        self._run_at(members[0], self.description.remove_member, node)
 
     def add_member(self, node: Node, members: Sequence[Node]) -> None:
-        for command in self.description.add_member:
-            members[0].run(self._filled(command, node, member=members[0].address))
+        self._run_at(members[0], self.description.add_member, node)
+
+    def _promote_member(self, node: Node, members: Sequence[Node]) -> None:
+        self._run_at(members[0], self.description.promote_member, node)
+
+    def _save_backup(self, node: Node, path: Path) -> None:
+        self._run(self.description.save_backup, node, backup=str(path))
+
+    def _restore_backup(self, node: Node, path: Path) -> None:
+        self._run(self.description.restore_backup, node, backup=str(path))
+
+    def _run_at(self, member: Node, commands: Sequence[Sequence[str]], node: Node) -> None:
+        """Run the commands on another member, with the placeholders of `node`."""
+        for command in commands:
+            member.run(self._filled(command, node, member=member.address))
 
 
 def described(
@@ -221,7 +242,7 @@ def described(
     fields = fields_of(found, here, _protocol_in_toml(found, use))
     fields |= system_defaults(fields["stated_protocol"], services.values(), services.values())
     fields |= {"name": found.name or path.stem, "options": found.options}
-    same = ("sizes", "draws", "shares_data", "workloads")
+    same = ("sizes", "draws", "shares_data", "workloads", *_OF_OPERATORS)
     timeouts = ("timeout_s", "failover_timeout_s", "stop_timeout_s")
     fields |= {field: getattr(found, field) for field in (*same, *timeouts, *OF_REPLICAS)}
     fields["keep_variables"] = found.keep_variables
@@ -244,8 +265,9 @@ def described(
     for field in ("maintenance", *times):
         if (given := getattr(found, field)) is not None:
             fields[field] = given
-    if found.remove_member:
-        fields["remove_member"] = vars(_Described)["_remove_member"]
+    hooks = [name for name in _OPTIONAL_HOOKS if getattr(found, name)]
+    check_backups(hooks)
+    fields |= {name: vars(_Described)[f"_{name}"] for name in hooks}
     further = [one.description for one in services.values() if issubclass(one, DescribedService)]
     words = [
         word
@@ -294,11 +316,7 @@ def _service_description(keys: Any, convert: _Convert) -> ServiceDescription:
 
 
 def _commands(found: ServiceDescription) -> list[list[str]]:
-    commands = [found.command, *found.prepare, *found.ready, *found.setup, *found.after_start]
-    commands += found.repair
-    if isinstance(found, Description):
-        commands += [*found.remove_member, *found.add_member]
-    return commands
+    return [found.command, *(command for name in HOOKS for command in getattr(found, name, ()))]
 
 
 def protocol_named(name: str, login: Collection[str]) -> type[Protocol] | None:

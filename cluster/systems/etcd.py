@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shutil
 from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing, suppress
+from pathlib import Path
 from typing import Any
 
 from cluster.systems.replies import decoding
@@ -17,7 +19,10 @@ from cluster.systems.shipped import Shipped, named_by_most, release_of
 from cluster.systems.system import Fail, Node
 from cluster.systems.weaknesses import OF_ETCD
 
-_DEFINITE = ("too many requests", "not leader", "duplicate key", "lease not found")
+_DEFINITE = (
+    *("too many requests", "not leader", "duplicate key", "lease not found"),
+    "not supported for learner",
+)
 """Errors of requests that were refused before they reached the log."""
 
 _VARIABLES = {
@@ -63,6 +68,10 @@ class Etcd(Shipped):
     draws = {"snapshot_count": (0, 50, 50, 500), "compaction_batch": (0, 1, 10)}
     snapshot_received = "applying snapshot"
     maintenance = ("compact", "defragment", "hand_over")
+    # A member that has lost its data must be removed and added again, says
+    # https://etcd.io/docs/v3.5/op-guide/runtime-configuration/.
+    on_wiped_disk = "refuse"
+    wiped_disk_message = "has already been bootstrapped"
     # Disk: committed writes outlast a member whose hardware fails, says
     # https://etcd.io/docs/v3.4/op-guide/failures/. Clock jumps are not named: `source` makes its
     # promise for keys without a condition on clocks, but lets leases expire by the wall clock.
@@ -70,32 +79,27 @@ class Etcd(Shipped):
     unsafe = {"reads": ("serializable",)}
     source = "https://etcd.io/docs/v3.5/learning/api_guarantees/"
     known_weaknesses = OF_ETCD
-    install = "apt-get install etcd-server"
+    install = "apt-get install etcd-server etcd-client"
     version = ("etcd", "--version")
 
     def command(self, node: Node) -> Sequence[str]:
-        peers = ",".join(f"{one.name}={_peer_url(one)}" for one in node.nodes)
-        peer, client = _peer_url(node), f"http://{node.address}:{node.port}"
+        client = _client_url(node)
         options = {
-            "name": node.name,
-            "data-dir": node.data / "etcd",
-            "initial-cluster": peers,
+            **_identity(node),
             "initial-cluster-state": "existing" if node.rejoined else "new",
-            "listen-peer-urls": peer,
-            "initial-advertise-peer-urls": peer,
+            "listen-peer-urls": _peer_url(node),
             "listen-client-urls": client,
             "advertise-client-urls": client,
             "heartbeat-interval": 50,
             "election-timeout": 500,
             "strict-reconfig-check": "false",  # it refuses changes for 5 s after each restart
         }
-        return ["etcd", *(f"--{option}={value}" for option, value in options.items())]
+        return ["etcd", *_flags(options)]
 
     def environment(self, node: Node) -> Mapping[str, str]:
         values = {name: self.options.get(option) for name, option in _VARIABLES.items()}
         variables = {name: str(value) for name, value in values.items() if value}
-        program = self.versions.get(node.version) or "etcd"
-        if variables and release_of(program, "etcd Version: ") >= (3, 7):
+        if variables and release_of(self._program(node.version), "etcd Version: ") >= (3, 7):
             return {name.replace("EXPERIMENTAL_", ""): value for name, value in variables.items()}
         return variables
 
@@ -119,15 +123,68 @@ class Etcd(Shipped):
                 await client.ask("cluster/member/remove", {"ID": found["ID"]}, self.timeout_s)
 
     async def add_member(self, node: Node, members: Sequence[Node]) -> None:
-        """An earlier call may have added it."""
+        """It joins as a learner. An earlier call may have added it."""
         async with aclosing(Client(members[0])) as client:
             if not await _member(client, node):
-                urls = {"peerURLs": [_peer_url(node)]}
-                await client.ask("cluster/member/add", urls, self.timeout_s)
+                learner = {"peerURLs": [_peer_url(node)], "isLearner": True}
+                await client.ask("cluster/member/add", learner, self.timeout_s)
+
+    async def promote_member(self, node: Node, members: Sequence[Node]) -> None:
+        """The leader refuses until the learner has caught up."""
+        async with aclosing(Client(members[0])) as client:
+            if not (found := await _member(client, node)):
+                raise ConnectionError(f"{members[0].name} does not list it as a member")
+            if found.get("isLearner"):
+                await client.ask("cluster/member/promote", {"ID": found["ID"]}, self.timeout_s)
+
+    def lacks_for_backups(self, world: str) -> str:
+        if world not in ("local", "sim"):  # an image may have other tools than this machine
+            return "the world local or sim"
+        has_tool = all(self._tool(version, "etcdctl") for version in self.versions or [""])
+        return "" if has_tool else "the program etcdctl"
+
+    def save_backup(self, node: Node, path: Path) -> None:
+        tool = self._tool(node.version, "etcdctl")
+        node.run([tool, f"--endpoints={_client_url(node)}", "snapshot", "save", str(path)])
+
+    def restore_backup(self, node: Node, path: Path) -> None:
+        """From 3.5 on that is the job of etcdutl."""
+        has_utl = release_of(self._program(node.version), "etcd Version: ") >= (3, 5)
+        tool = self._tool(node.version, "etcdutl") if has_utl else ""
+        restore = [tool or self._tool(node.version, "etcdctl"), "snapshot", "restore", str(path)]
+        node.run([*restore, *_flags(_identity(node))])
+
+    def _program(self, version: str) -> str | Sequence[str]:
+        return self.versions.get(version) or "etcd"
+
+    def _tool(self, version: str, name: str) -> str:
+        """Return the program `name` that lies beside this version of etcd, or else any."""
+        program = self._program(version)
+        server = shutil.which(program) if isinstance(program, str) else None
+        beside = shutil.which(name, path=Path(server).parent) if server else None
+        return beside or shutil.which(name) or ""
 
     def client(self, node: Node) -> Client:
         stale = self.options["reads"] == "serializable"
         return Client(node, serializable=stale, value_bytes=self.value_bytes, slow=self.slow)
+
+
+def _identity(node: Node) -> dict[str, object]:
+    """Return the options that a start and a restore must agree on."""
+    return {
+        "name": node.name,
+        "data-dir": node.data / "etcd",
+        "initial-cluster": ",".join(f"{one.name}={_peer_url(one)}" for one in node.nodes),
+        "initial-advertise-peer-urls": _peer_url(node),
+    }
+
+
+def _flags(options: Mapping[str, object]) -> list[str]:
+    return [f"--{option}={value}" for option, value in options.items()]
+
+
+def _client_url(node: Node) -> str:
+    return f"http://{node.address}:{node.port}"
 
 
 def _peer_url(node: Node) -> str:

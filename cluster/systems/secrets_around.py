@@ -13,12 +13,12 @@ from pathlib import Path
 from cluster.masking.mask import Secrets
 from cluster.masking.recognition import is_generated, passwords_of
 from cluster.masking.variables import secrets_among
+from cluster.systems.attributes import HOOKS
 from cluster.systems.compose.deployment import deployment_in, secrets_of
 from cluster.systems.compose.surroundings import text_of, variables_in
 
 FILES_OF_VARIABLES = (".env*", "*.env")
 _SAMPLES = (".example", ".sample", ".template", ".dist")
-_HOOKS = ("prepare", "ready", "setup", "after_start", "repair", "remove_member", "add_member")
 
 
 def secrets_around(
@@ -110,7 +110,7 @@ def _descriptions(system: object) -> list[object]:
 def _described_passwords(system: object) -> Iterator[str]:
     for table in _descriptions(system):
         yield from passwords_of(getattr(table, "login", {}), getattr(table, "client", ()))
-        for hook in _HOOKS:
+        for hook in HOOKS:
             for command in getattr(table, hook, ()):
                 yield from passwords_of({}, command)
 

@@ -19,6 +19,15 @@ from cluster.systems.system import Node, System
 
 ANSWER_S = 0.4
 """How long a node may take to tell who leads."""
+_RESTING_ON = {
+    "promote_member": ("add_member",),
+    **dict.fromkeys(("save_backup", "restore_backup"), ("command", "client")),
+    "on_wiped_disk": ("command",),
+    "wiped_disk_message": ("command", "on_wiped_disk"),
+}
+"""What a subclass does not inherit if it replaces one of these: it may have other files, another
+way to join, or a login.
+"""
 
 
 class Shipped(System):
@@ -48,7 +57,11 @@ class Shipped(System):
 
     def __init_subclass__(cls, **more: Any) -> None:
         super().__init_subclass__(**more)
-        cls.faults_in_searches = vars(cls).get("faults_in_searches", ())
+        own = vars(cls)
+        cls.faults_in_searches = own.get("faults_in_searches", ())
+        for name, basis in _RESTING_ON.items():
+            if name not in own and not own.keys().isdisjoint(basis):
+                setattr(cls, name, getattr(System, name))
 
     def __init__(self, **given: Any) -> None:
         super().__init__(**given)
@@ -57,6 +70,10 @@ class Shipped(System):
 
     def fit_to_releases(self) -> None:
         """Adapt faults and promises to the programs of this machine, which its nodes will run."""
+
+    def lacks_for_backups(self, _world: str) -> str:
+        """Return what its backups need and cannot count on in this world, or ``""``."""
+        return ""
 
     def _state_exceptions(self) -> None:
         cases = [

@@ -271,6 +271,11 @@ class System(Service):
     """
     old_disk_message: str = ""
     """A regular expression for a line that a node must log when it refuses."""
+    on_wiped_disk: str = ""
+    wiped_disk_message: str = ""
+    """The same for a member that has lost its disk, and starts as it did the first time."""
+    restores_online: bool = False
+    """Whether `restore_backup` needs a new cluster that runs, and not nodes that are down."""
     files_without_data: Sequence[str] = ()
     """Mapped files whose content no start uses, such as ``"lock.mdb"`` or ``"*-shm"``: patterns for
     a name, or for a path below `Node.data`. A crash state may have an older content of them.
@@ -297,6 +302,10 @@ class System(Service):
     A new version gets the files of the old one. That works from Redis 7.0 to 8.8, Valkey 9.0 to
     9.1, MongoDB 8.0 to 8.3 and RabbitMQ 4.1 to 4.2; major versions of PostgreSQL need pg_upgrade.
     """
+    upgrades_after_crash: bool = False
+    """Whether a version must start on what a crash of the one before has left."""
+    may_downgrade: bool = False
+    """Whether a version must start on what a clean stop of the next one has left."""
     faults: Sequence[str] = ("kill", "power", "pause", "partition", "upgrade")
     """The faults of a run without ``--nemesis``, as far as the system can have them."""
     settle_s: float = 0.0
@@ -369,7 +378,31 @@ class System(Service):
         this is called again after an exception.
         """
 
+    def promote_member(self, node: Node, members: Sequence[Node]) -> Any:
+        """Finish the join of a `node` that was added and started, as by giving a learner its vote.
+
+        It is called again until it raises no exception; only then can the node be ready.
+        """
+
+    def save_backup(self, node: Node, path: Path) -> Any:
+        """Save a backup of the whole store at `node`, as a file or a folder with this `path`.
+
+        Clients go on meanwhile. After an exception it is called again.
+        """
+
+    def restore_backup(self, node: Node, path: Path) -> Any:
+        """Restore the backup at `path`, after all nodes were wiped and prepared again.
+
+        It is called once for each node, while all are down. With `restores_online` they have
+        started as a new cluster, and it is called for the leader until it raises no exception.
+        """
+
 
 def changes_members(kind: type[System]) -> bool:
     """Return whether a system has `remove_member`; a node may join by its command alone."""
     return kind.remove_member is not System.remove_member
+
+
+def has_backups(kind: type[System]) -> bool:
+    """Return whether a system has `save_backup`, and so `restore_backup` too."""
+    return kind.save_backup is not System.save_backup

@@ -1,6 +1,6 @@
 """`RunSignals`: what faults and checkers tell the generators of a run while it goes on."""
 
-from collections.abc import Awaitable, Sized
+from collections.abc import Awaitable, Callable, Sized
 from typing import Protocol, TypeVar
 
 import msgspec
@@ -37,6 +37,13 @@ class Backlog(Protocol):
         """Say which work was last seen undone `least_ns` or more after its acknowledgement."""
 
 
+class Memory(Protocol):
+    """What clients know to be in the store. A restore takes part of that back."""
+
+    def checkpoint(self, *, is_kept: bool) -> Callable[[], None]:
+        """Return a function that forgets all later writes, and unless it `is_kept` all earlier."""
+
+
 class RunSignals(msgspec.Struct):
     """What changes while a system runs. The generators of `harness.runner.signalled` follow it."""
 
@@ -56,6 +63,9 @@ class RunSignals(msgspec.Struct):
     gap_ns: int = 0
     """The time between operations while a step hurries the clients; otherwise 0."""
     backlogs: list[Backlog] = []
+    memories: list[Memory] = []
+    restores: int = 0
+    """How many backups were restored so far."""
     spent: TimeSpent = msgspec.field(default_factory=TimeSpent)
     awaited_kinds: frozenset[str] = frozenset()
     """The operations of promises that an episode waits for. The load prefers them."""

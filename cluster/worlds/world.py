@@ -528,6 +528,9 @@ class Versions(Protocol):
     def version_of(self, node: str) -> str:
         """Return the version that the node runs, or starts with next."""
 
+    def set_version(self, node: str, version: str) -> None:
+        """Let a node that is down have this version from its next start on."""
+
 
 class SpareNodes(Protocol):
     """Additional members of a world with the capability ``membership``: spare nodes, which are not

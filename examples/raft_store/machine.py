@@ -28,7 +28,7 @@ class Machine:
         self.ceiling = 0
 
     def dump(self) -> dict[str, Any]:
-        """Return the machine's part of a snapshot."""
+        """Return the machine's part of a snapshot, which is also a backup."""
         return {"ceiling": self.ceiling, "state": self.tables}
 
     def load(self, snapshot: dict[str, Any]) -> None:
@@ -85,6 +85,8 @@ class Machine:
             case ["register", name, disk, epoch, boot, _]:
                 start = {"disk": disk, "epoch": epoch, "boot": boot, "index": index}
                 return self.register(name, start)
+            case ["restore", backup, _]:
+                return self.restore(backup)
         return None, []
 
     def put(self, key: str, row: list[Any] | None, timestamp: list[int]) -> Outcome:
@@ -104,6 +106,12 @@ class Machine:
                 changed[str(key)] = [*found, value]
             done.append([kind, key, found if kind == "r" else value])
         return done, [["lists", key, values] for key, values in changed.items()]
+
+    def restore(self, backup: dict[str, Any]) -> Outcome:
+        """Give a new cluster the data of another. Its clock must not be behind that data."""
+        self.ceiling = max(self.ceiling, backup["ceiling"] + 1)
+        tables = {table: backup["state"][table] for table in DATA_TABLES}
+        return None, [[table, *row] for table in tables for row in tables[table].items()]
 
     def time_of(self, timestamp: list[int]) -> int:
         """Return the time of a command, which is the same on every node."""

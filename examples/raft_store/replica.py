@@ -81,7 +81,7 @@ class Replica:
 
     def replay(self, index: int, command: Command) -> None:
         """Repeat an applied entry, if it does something that the store does not cover."""
-        if command[0] in ("register", "clock"):
+        if command[0] in ("register", "clock", "restore"):
             self.machine.execute(index, command)
 
     def recover_members(self) -> None:

@@ -79,7 +79,7 @@ class Server(Raft):
 
     def request(self, command: Command, reply: Reply, *, may_pass: bool = True) -> None:
         kind = command[0]
-        if kind in ("status", "snapshot", "digest", "nonce"):
+        if kind in ("status", "snapshot", "backup", "digest", "nonce"):
             reply(self.answer_here(kind))
         elif self.role != "leader" and self.leader and may_pass:
             number = self.dice.roll()
@@ -104,6 +104,8 @@ class Server(Raft):
         if kind == "snapshot":
             self.take_snapshot()
             return {"ok": None}
+        if kind == "backup":
+            return {"ok": self.machine.dump()}
         if kind == "digest":
             return {"ok": self.machine.digest()}
         self.nonces += 1

@@ -30,7 +30,14 @@ class RaftStore(System):
     one_log = True
     on_old_disk = "refuse"
     old_disk_message = "was used before"
+    restores_online = True
+    upgrades_after_crash = may_downgrade = True  # all its versions have the same files
     server = Path(__file__).with_name("server.py")
+
+    @property
+    def on_wiped_disk(self) -> str:
+        """A single first member would found a second cluster."""
+        return "catch up" if self.options["first_members"] == "all" else ""
 
     def command(self, node: Node) -> list[Any]:
         peers = ",".join(f"{one.name}={one.address}" for one in node.nodes)
@@ -68,6 +75,12 @@ class RaftStore(System):
 
     def add_member(self, node: Node, members: Sequence[Node]) -> None:
         ask_any(members, "add", node.name)
+
+    def save_backup(self, node: Node, path: Path) -> None:
+        path.write_text(json.dumps(ask(node, "backup")))
+
+    def restore_backup(self, node: Node, path: Path) -> None:
+        ask(node, "restore", json.loads(path.read_text()))
 
 
 class Client:

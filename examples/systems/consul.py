@@ -1,4 +1,4 @@
-"""Consul's key-value store and its locks. A search also replaces its servers.
+"""Consul's key-value store and its locks. A search also replaces, wipes and restores servers.
 
     reprise search --system examples/systems/consul.py
 
@@ -11,6 +11,7 @@ import base64
 import json
 from collections.abc import Sequence
 from contextlib import closing, suppress
+from pathlib import Path
 from typing import Any
 
 from web import Connection
@@ -116,6 +117,10 @@ class Consul(System):
     nodes, sizes, port = 3, (1, 3, 5), 8500
     options = {"reads": ("consistent", "stale")}
     failover_timeout_s = 30  # a lock whose holder is gone stays taken for up to 20 s
+    # Its guide to outages lets a server be rebuilt at the same address, and a snapshot be restored
+    # into a new cluster.
+    on_wiped_disk = "catch up"
+    restores_online = True
     version = ("consul", "version")
     install = "micromamba install -c conda-forge consul"
     source = "https://developer.hashicorp.com/consul/api-docs/features/consistency"
@@ -166,6 +171,14 @@ class Consul(System):
             client.write("removing", node.name)  # so the configuration is no deposed leader's
             if node.address in client.servers():
                 raise ConnectionError("it is still a member")
+
+    def save_backup(self, node: Node, path: Path) -> None:
+        """The leader makes it, whichever server is asked."""
+        node.run(["consul", "snapshot", "save", f"-http-addr={node.address}:{node.port}", path])
+
+    def restore_backup(self, node: Node, path: Path) -> None:
+        """Replace the state of the new cluster."""
+        node.run(["consul", "snapshot", "restore", f"-http-addr={node.address}:{node.port}", path])
 
     def leader(self, nodes: Sequence[Node]) -> str:
         """Return the node that says it leads."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from web import Connection
@@ -32,6 +33,19 @@ class Client(Connection):
             raise OSError(f"{status} {text}")
         with decoding(text):
             return json.loads(text or "null")
+
+    def snapshot(self, method: str, path: str, body: bytes = b"") -> bytes:
+        """Get or send a snapshot."""
+        path = f"/v1/sys/storage/raft/{path}"
+        status, data = self.exchange(method, path, body, {"X-Vault-Token": self.token})
+        if status >= 300:
+            raise OSError(f"{status} {data[:200]!r}")
+        return data
+
+    def servers(self) -> dict[str, bool]:
+        """Return the members, and whether each votes."""
+        raft = self.ask("GET", "sys/storage/raft/configuration")["data"]["config"]
+        return {one["node_id"]: one["voter"] for one in raft["servers"]}
 
     def read(self, key: str) -> Any:
         """Return a value."""
@@ -59,8 +73,10 @@ class Vault(System):
     options = {"storage": ("raft", "file")}
     version = ("vault", "version")
     install = "micromamba install -c conda-forge vault"
+    restores_online = True
     _keys: Any = None
     """Those that this cluster made when it was initialised."""
+    _keys_of_backup: Any = None
 
     def command(self, node: Node) -> list[Any]:
         """Start a server, which is sealed."""
@@ -80,21 +96,19 @@ class Vault(System):
         """Initialise or join, and unseal."""
         client, first = Client(node, 30), node.nodes[0]
         status = client.ask("GET", "sys/seal-status")
-        if not status["initialized"] and node is first:
+        if not status["initialized"] and node is first and not node.rejoined:
             self._keys = client.ask("PUT", "sys/init", secret_shares=1, secret_threshold=1)
         elif not status["initialized"]:
-            leader = f"http://{first.address}:{first.port}"
-            client.ask("PUT", "sys/storage/raft/join", leader_api_addr=leader)
+            leader = self._active(node.peers) if node.rejoined else first
+            address = f"http://{leader.address}:{leader.port}"
+            client.ask("PUT", "sys/storage/raft/join", leader_api_addr=address)
         if status["sealed"]:
             client.ask("PUT", "sys/unseal", key=self._keys["keys"][0])
 
     def ready(self, node: Node) -> None:
         """Wait until the node serves, and with Raft until it votes."""
         self.client(node).ask("GET", "sys/mounts")
-        if self.options["storage"] != "raft":
-            return
-        raft = self.client(node).ask("GET", "sys/storage/raft/configuration")["data"]["config"]
-        if not any(one["voter"] and one["node_id"] == node.name for one in raft["servers"]):
+        if self.options["storage"] == "raft" and not self.client(node).servers().get(node.name):
             raise ConnectionError("it does not vote yet")
 
     def setup(self, nodes: Sequence[Node]) -> None:
@@ -106,6 +120,34 @@ class Vault(System):
         client = Client(node)
         client.token = self._keys["root_token"]
         return client
+
+    def remove_member(self, node: Node, members: Sequence[Node]) -> None:
+        """No `add_member` is needed: a node joins in `after_start`."""
+        client = self.client(members[0])
+        client.ask("POST", "sys/storage/raft/remove-peer", server_id=node.name)
+        if node.name in client.servers():
+            raise ConnectionError("it is still a member")
+
+    def save_backup(self, node: Node, path: Path) -> None:
+        """Only the active node makes snapshots."""
+        path.write_bytes(self.client(self._active(node.nodes)).snapshot("GET", "snapshot"))
+        self._keys_of_backup = self._keys
+
+    def restore_backup(self, node: Node, path: Path) -> None:
+        """The nodes then seal themselves, and need the keys of the cluster that was saved."""
+        if self._keys is not self._keys_of_backup:
+            self.client(node).snapshot("POST", "snapshot-force", path.read_bytes())
+            self._keys = self._keys_of_backup
+        for one in node.nodes:
+            self.after_start(one)
+        for one in node.nodes:
+            self.ready(one)
+
+    def _active(self, nodes: Sequence[Node]) -> Node:
+        name = self.leader(nodes)
+        if not name:
+            raise ConnectionError("no node is active")
+        return next(node for node in nodes if node.name == name)
 
     def leader(self, nodes: Sequence[Node]) -> str:
         """Return the node that says it leads."""

@@ -19,12 +19,19 @@ class Connection:
         self, method: str, path: str, body: str = "", headers: Mapping[str, str] | None = None
     ) -> tuple[int, str]:
         """Return the status and the text of the answer."""
-        self._http.request(method, path, body.encode() or None, headers or {})
+        status, data = self.exchange(method, path, body.encode(), headers)
+        return status, data.decode(errors="backslashreplace")
+
+    def exchange(
+        self, method: str, path: str, body: bytes = b"", headers: Mapping[str, str] | None = None
+    ) -> tuple[int, bytes]:
+        """Do the same with bytes."""
+        self._http.request(method, path, body or None, headers or {})
         answer = self._http.getresponse()
-        text = answer.read().decode(errors="backslashreplace")
-        if not text and answer.length is None and not answer.chunked:
+        data = answer.read()
+        if not data and answer.length is None and not answer.chunked:
             raise ConnectionError("the connection was lost before the body")
-        return answer.status, text
+        return answer.status, data
 
     def close(self) -> None:
         """Close the connection."""

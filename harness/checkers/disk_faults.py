@@ -1,12 +1,12 @@
 """Which faults in a trace have broken a disk, so that a correct node may fail."""
 
-from cluster.old_disks import OLD_DISK
+from cluster.old_disks import PROMISED_DISKS
 from cluster.trace import Fault
 
 _FILE_DAMAGE = frozenset(
     {"disk-flip", "disk-misdirect", "disk-stale", "disk-swap", "disk-truncate", "disk-wipe"}
 )
-_DISK_FAULTS = {"disk-eio", "disk-full", "disk-short", "disk-small", OLD_DISK, *_FILE_DAMAGE}
+_DISK_FAULTS = {"disk-eio", "disk-full", "disk-short", "disk-small", *PROMISED_DISKS, *_FILE_DAMAGE}
 """Faults after which a correct node may fail. A slow or healed disk is no excuse."""
 
 ROW_CORRUPT = "reg.row_corrupt"

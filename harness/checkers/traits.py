@@ -66,6 +66,10 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Whether its ticks are among those of a replicated store that come first."""
     rests_on_data: bool = False
     """Whether its ticks hold only if no checker of data has a finding, not even an accepted one."""
+    after_restore: Literal["keeps the backup", "begins anew", "goes on"] = "keeps the backup"
+    """What a checker of data does when a backup is restored: it demands the writes in that, or none
+    of the earlier ones, or it judges nothing that a restore takes back.
+    """
 
 
 DEFAULT_TRAITS: Final = Traits()

@@ -12,6 +12,7 @@ from harness.run_result import RunResult, Summary
 Loss = Literal["kill", "power loss", "partial loss"]
 """What a crash takes of all that was not synced: nothing, everything, or a part at one node."""
 SECOND_LIFE: Final = "second life"
+UPGRADE_AFTER_CRASH: Final = "start of the next version"
 STAGES_PASSED: Final = "stages_whose_crash_states_passed"
 """The fact of a run that has tried each kind of moment in a stage which took effect."""
 
@@ -36,6 +37,8 @@ class ClusterCrash(msgspec.Struct, frozen=True, kw_only=True):
     operations: dict[str, AroundCrash]
     second_life: bool = False
     """Whether further work and restarts have followed the recovery."""
+    upgrade: str = ""
+    """The version that has started on it, if that is another than the one that crashed."""
 
     @property
     def place(self) -> str:
@@ -62,6 +65,7 @@ class StateCounts(msgspec.Struct, kw_only=True):
     """How many of the states have had each kind of loss, or a second life."""
     kinds_with_partial_loss: int | None = None
     kinds_with_second_life: int | None = None
+    kinds_with_upgrade: int | None = None
     """None if the system gets none."""
     failed: int = 0
     accepted: int = 0

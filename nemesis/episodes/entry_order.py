@@ -15,6 +15,7 @@ from harness.list_entries import (
     STARTING_CLEANLY,
     ChildPlace,
     FilePlace,
+    MaintenancePlace,
     Place,
     place_from,
 )
@@ -40,6 +41,17 @@ _FIRST: Final = (
     listed.REPLAY,
     listed.MINORITY_IS_DOWN,
     listed.MEMBER_IS_OUT,
+    listed.SILENCE_AFTER_MAINTENANCE,
+    listed.RESTORE,
+    listed.WIPE,
+    listed.UPGRADE,
+    listed.SILENCE_AFTER_NEW_MEMBERS,
+    listed.SLOW_JOINER,
+    listed.LIFE_OF_A_NEW_MEMBER,
+    listed.ELECTION_IN_A_JOIN,
+    listed.KILL_OF_A_JOINER,
+    listed.REMOVAL_IN_A_FAILOVER,
+    listed.DOWNGRADE,
 )
 """What a replicated store must survive, and a random episode hardly ever brings about."""
 
@@ -62,6 +74,8 @@ def entries_of(service: Target, settle_s: float, seen: Seen) -> Iterator[Entry]:
 
 
 def _places_of(fault: Fault[Any], target: Target, seen: Seen) -> Sequence[Place | None]:
+    if fault.at_maintenance:
+        return [*map(MaintenancePlace, target.scope.maintenance)]
     if not (fault.at_files or fault.at_children):
         return [None]
     counts = {place_from(words): count for words, count in seen.get(target.name, {}).items()}
@@ -125,7 +139,7 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
         target, fault = entry.target, entry.fault
         if fault == listed.FIRST_POWER_LOSS and target.scope.among_services:  # most keep no files
             return listed.POWER_LOSS.cost_s * LATER
-        if fault in _FIRST and target.role != "leader":
+        if fault in _FIRST and (target.role != "leader" or fault.roles == "leader"):
             return _FIRST.index(fault) / len(_FIRST)
         if entry.place:
             kind = (target.name, fault, entry.needs_absence, entry.is_in_install)

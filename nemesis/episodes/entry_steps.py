@@ -70,7 +70,7 @@ class EntryAuthor(ProgramAuthor):
         self, entry: Entry, node: str, rate_hz: float, random: RandomSource, *, is_repeat: bool
     ) -> None:
         super().__init__(entry.target.scope, random)
-        self._entry, self._is_repeat = entry, is_repeat
+        self.entry, self.is_repeat = entry, is_repeat
         self.victim = "all" if entry.target.is_dependency else entry.target.role or node
         self.operations = max(2, round(BURST_S * rate_hz))
         is_replicated = bool(entry.target.role) or not self.scope.among_services
@@ -80,12 +80,12 @@ class EntryAuthor(ProgramAuthor):
 
     @property
     def _place(self) -> FilePlace:
-        assert isinstance(self._entry.place, FilePlace)
-        return self._entry.place
+        assert isinstance(self.entry.place, FilePlace)
+        return self.entry.place
 
     def at_messages(self) -> Steps:
         """Each crash is at a further kind of message."""
-        if self._is_repeat:
+        if self.is_repeat:
             return self.between_messages()
         crashes = [f"{AT_MESSAGE} all kill {self.seed()}" for _ in range(MESSAGE_CRASHES)]
         restart = ["restore all", "await-writes 1"]
@@ -93,7 +93,7 @@ class EntryAuthor(ProgramAuthor):
 
     def busy_and_idle(self, verb: str) -> Steps:
         """The fault `verb` strikes while the service is at work, or has none."""
-        entry = self._entry
+        entry = self.entry
         fault = [f"{verb} {self.victim}"]
         if isinstance(entry.place, ChildPlace):
             fault = [f"{verb} {self.victim} {entry.place.number}"]
@@ -118,7 +118,7 @@ class EntryAuthor(ProgramAuthor):
         """The second start has only what the first one has left. A clean stop could store what a
         recovery has lost, so each way to end has its own pair.
         """
-        between_ms = WORKER_START_MS if self._entry.target.is_worker else IDLE_MS
+        between_ms = WORKER_START_MS if self.entry.target.is_worker else IDLE_MS
         steps = []
         for how in [verb for verb in ("kill", "stop") if verb in self.scope.verbs]:
             restart = [f"{how} all", "restore all", "await-ready all"]
@@ -137,17 +137,17 @@ class EntryAuthor(ProgramAuthor):
         applied but in no snapshot, and nothing overwrites what their replay does.
         """
         snapshot = maintenance_steps("all", self.scope.maintenance)
-        return [*snapshot, "await-writes 20", "hold-writes", *self._restarts(self.victim)]
+        return [*snapshot, "await-writes 20", "hold-writes", *self.restarts(self.victim)]
 
-    def _restarts(self, role: str) -> Steps:
+    def restarts(self, role: str) -> Steps:
         """The second start has only what the first one has left. A node may replay only once it
         hears from its peers, so it is not compared at once.
         """
-        how = self.stop() if self._is_repeat else "kill"
+        how = self.stop() if self.is_repeat else "kill"
         start = ["restore latest", "await-ready latest", f"sleep {IDLE_MS}", "await-agreement"]
         return ["await-agreement", f"{how} {role}", *start, f"{how} latest", *start]
 
-    def _needing_snapshot(self) -> Steps:
+    def needing_snapshot(self) -> Steps:
         """A node misses many writes, and the others drop them from their logs: in their
         maintenance, and by a restart, which ends what they have kept in memory.
         """
@@ -159,16 +159,16 @@ class EntryAuthor(ProgramAuthor):
 
     def transfer(self) -> Steps:
         """Writes are held, so the install is all that the node does. Then it replays."""
-        steps = [*self._needing_snapshot(), "hold-writes", "restore touched"]
+        steps = [*self.needing_snapshot(), "hold-writes", "restore touched"]
         steps += ["await-install touched"]
-        return [*steps, *self._restarts("touched")] if "kill" in self.scope.verbs else steps
+        return [*steps, *self.restarts("touched")] if "kill" in self.scope.verbs else steps
 
     def cut_transfer(self) -> Steps:
         """Links and disk are slow, so the partition comes before the last chunk or the answer."""
-        steps = [*self._needing_snapshot(), f"slow-motion {LINK_DELAY_MS}"]
+        steps = [*self.needing_snapshot(), f"slow-motion {LINK_DELAY_MS}"]
         steps += [f"slow-disk touched {SYNC_DELAY_MS}"] if "slow-disk" in self.scope.verbs else []
         steps += ["restore touched", f"await-file touched {_pattern(self._place)}", "cut touched"]
-        return [*steps, f"sleep {round(1000 * self._entry.outage_s)}", "await-work"]
+        return [*steps, f"sleep {round(1000 * self.entry.outage_s)}", "await-work"]
 
     def clock_was_ahead(self) -> Steps:
         """Few writes get the wrong time, right after a snapshot. So only the log knows of it."""
@@ -179,7 +179,7 @@ class EntryAuthor(ProgramAuthor):
 
     def minority_down(self) -> Steps:
         """The node that restarts is needed for the majority, and cannot reach all its peers."""
-        role = self.pick("follower", "leader") if self._is_repeat else "follower"
+        role = self.pick("follower", "leader") if self.is_repeat else "follower"
         restart = [f"kill {role}", "restore latest", "await-majority"]
         return ["kill minority", "await-majority", *restart]
 
@@ -193,22 +193,22 @@ class EntryAuthor(ProgramAuthor):
         """Take the node out, so that it comes to `place` on its way back. It is ``touched``
         afterwards. While it starts no client writes, as when that place was seen.
         """
-        if self._entry.is_in_install:
-            return self._needing_snapshot()
+        if self.entry.is_in_install:
+            return self.needing_snapshot()
         if place.phase == CATCHING_UP:
             return self.missed_writes()
         how = "stop" if place.phase == STARTING_CLEANLY else how
-        held = [] if self._entry.target.is_worker else ["hold-writes"]
+        held = [] if self.entry.target.is_worker else ["hold-writes"]
         return [f"burst {BACKLOG}", f"{how} {self.victim}", *held]
 
     def _wait_ms(self, place: FilePlace) -> int:
-        if self._entry.is_in_install:
+        if self.entry.is_in_install:
             return PLACE_MS
         if place.phase == CATCHING_UP:
             return CATCH_UP_MS
         if place.phase.startswith(RUNNING):  # the operation is over by then
             return 0
-        is_server_start = self._entry.needs_absence and not self._entry.target.is_worker
+        is_server_start = self.entry.needs_absence and not self.entry.target.is_worker
         return READY_MS if is_server_start else PLACE_MS
 
     def _under_load(self, place: FilePlace, fault: str) -> Steps:
@@ -226,11 +226,11 @@ class EntryAuthor(ProgramAuthor):
         # For a kill, the state after one operation is that before the next; but no file shows a
         # sync, and the moment before it is the last one at which it may have been promised.
         when, number = "before" if (how, place.operation) == ("kill", "fsync") else "after", 1
-        if self._is_repeat:
+        if self.is_repeat:
             when, number = self.pick("before", "after"), self.pick(1, 1, 2, 3)
         step = f"{how} {when} {place.operation} {_pattern(place)} {number}"
         wait = f"await-crash {self._wait_ms(place)}"
-        if self._entry.needs_absence:
+        if self.entry.needs_absence:
             steps = self._absence(place, how)
             steps += [f"arm-disk touched {step}", "restore touched", "await-ready touched", wait]
             return [*steps, *self._shown(), "await-work"]
@@ -244,8 +244,8 @@ class EntryAuthor(ProgramAuthor):
         place = self._place
         files, wait = _pattern(place), f"await-error {self._wait_ms(place)}"
         crash = f"{'kill' if is_full else 'power'} latest"
-        error = FULL if is_full else self.pick(EIO_ONCE, *[EIO] * self._is_repeat)
-        if self._entry.needs_absence:
+        error = FULL if is_full else self.pick(EIO_ONCE, *[EIO] * self.is_repeat)
+        if self.entry.needs_absence:
             steps = [*self._absence(place, "kill"), f"fail-disk touched {error} {files}"]
             steps += ["rejoin touched", "await-ready touched", wait]
             steps += ["release", f"burst {BACKLOG}", crash]

@@ -85,6 +85,7 @@ class Fault(Generic[Author]):
     at_files: Callable[[Sequence[FilePlace]], Sequence[FilePlace]] | None = None
     """It has an entry for each place that this takes from those seen, the rare ones first."""
     at_children: bool = False
+    at_maintenance: bool = False
     outage_s: float = 0.0
     """Its outages last so long, or longer than the system's leases."""
     turns: int = 1

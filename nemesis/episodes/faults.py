@@ -94,6 +94,10 @@ class Faults:
         """Return the members that no fault keeps from serving."""
         return [one for one in self.members if one not in self.out and self.world.running(one)]
 
+    def is_calm(self) -> bool:
+        """Return whether all members may serve, with good disks."""
+        return self.serving() == self.members and not (self.failing or self.damaged)
+
     def has_ended(self) -> bool:
         """Return whether a member has ended that was not taken out: at an armed crash, or by
         itself.
@@ -301,6 +305,10 @@ class Faults:
         """Hold the reads too, which some stores put into their logs."""
         await self.hold_writes()
         cast("Any", self.world).reads_go.clear()
+
+    def release_reads(self) -> None:
+        """Let held reads go, and go on holding the writes."""
+        cast("Any", self.world).reads_go.set()
 
     async def release(self) -> None:
         """Let held writes and messages go."""

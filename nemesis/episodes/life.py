@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from nemesis.episodes.entry_steps import IDLE_MS, MISSED_OPERATIONS, maintenance_steps
+from nemesis.episodes.program_schedule import upgrade_steps
 from nemesis.episodes.schedule import Scope, Steps
 
 LIFE: Final = "life"
@@ -22,6 +23,7 @@ CLEAN_STOP: Final = "clean stop"
 NEW_LEADER: Final = "change of leader"
 NEW_MEMBER: Final = "change of members"
 CATCHING_UP: Final = "return of a follower"
+UPGRADE, DOWNGRADE = "upgrade", "downgrade"
 SITUATIONS: Final = {RESTARTS: "restart", CLEAN_STOP: "restart", CATCHING_UP: CATCHING_UP}
 """What the node of the first fault does in a stage. It may make the same file operations as its
 peers, but with another meaning: an install often looks just like a local snapshot.
@@ -32,6 +34,16 @@ _MISSING_MS: Final = 15_000
 
 def stages_for(scope: Scope) -> dict[str, Steps]:
     """Return the steps of each stage that `scope` allows. It must allow kills."""
+    stages = _of_one_version(scope)
+    restart = ["await-calm", "kill all", "await-calm"]
+    if steps := upgrade_steps(scope):
+        stages[UPGRADE] = [*steps, *restart]
+    if steps and "downgrade" in scope.verbs:
+        stages[DOWNGRADE] = [*["downgrade all"] * scope.upgrades, *restart]
+    return stages
+
+
+def _of_one_version(scope: Scope) -> dict[str, Steps]:
     away = "cut" if "cut" in scope.verbs else "kill"
     failover = "await-leader" if scope.tells_leader else "await-writes 1"
     back = ["hold-writes", "restore touched", "await-ready touched"]

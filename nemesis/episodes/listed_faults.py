@@ -17,7 +17,13 @@ from harness.checkers.run.entry_effects import (
     maintenance_worked,
     ran_to_its_end,
 )
-from harness.checkers.run.episode_facts import FILES_AWAITED, FIRST_FILES_LOST
+from harness.checkers.run.episode_facts import (
+    DOWNGRADED,
+    FILES_AWAITED,
+    FIRST_FILES_LOST,
+    RESTORES,
+    UPGRADED,
+)
 from harness.list_entries import (
     AFTER_FIRST_START,
     RUNNING,
@@ -29,9 +35,10 @@ from harness.list_entries import (
     is_in_install,
     target_and_fault,
 )
+from nemesis.episodes import operator_steps
 from nemesis.episodes.entry_steps import AT_MESSAGE, EntryAuthor, maintenance_steps
 from nemesis.episodes.everyday import TRANSFER_S, Fault, Target
-from nemesis.episodes.steps import FIRST_POWER
+from nemesis.episodes.steps import FIRST_POWER, RESTORE_BACKUP
 
 ListedFault = Fault[EntryAuthor]
 
@@ -250,6 +257,89 @@ MINORITY_IS_DOWN: Final[ListedFault] = Fault(
     cost_s=5,
     roles="none",
 )
+SILENCE_AFTER_MAINTENANCE: Final[ListedFault] = Fault(
+    name="silence and a restart",
+    applies=lambda target: target.is_cluster,
+    needs=("kill", "hold-writes"),
+    steps=operator_steps.silence_after_maintenance,
+    effect=Effect("kill", maintenance_worked),
+    cost_s=5,
+    roles="none",
+    at_maintenance=True,
+)
+SILENCE_AFTER_NEW_MEMBERS: Final[ListedFault] = Fault(
+    name="silence and a restart after a change of members",
+    applies=lambda target: target.is_cluster and target.scope.starts_in_parts,
+    needs=("remove", "kill", "hold-writes"),
+    steps=operator_steps.silence_after_new_members,
+    effect=Effect("remove"),
+    cost_s=12,
+    roles="none",
+)
+SLOW_JOINER: Final = replace(
+    SILENCE_AFTER_NEW_MEMBERS,
+    name="slow joiner",
+    needs=("remove", "kill", "hold-writes", "slow-disk"),
+    steps=operator_steps.slow_joiner,
+    cost_s=15,
+)
+ELECTION_IN_A_JOIN: Final = replace(
+    SLOW_JOINER, name="election in a join", steps=operator_steps.election_in_a_join, cost_s=12
+)
+KILL_OF_A_JOINER: Final = replace(
+    SLOW_JOINER, name="kill of a joiner", steps=operator_steps.kill_of_a_joiner, cost_s=9
+)
+REMOVAL_IN_A_FAILOVER: Final = replace(
+    SILENCE_AFTER_NEW_MEMBERS,
+    name="removal in a failover",
+    steps=operator_steps.removal_in_a_failover,
+    cost_s=9,
+)
+LIFE_OF_A_NEW_MEMBER: Final = replace(
+    SILENCE_AFTER_NEW_MEMBERS,
+    name="life of a new member",
+    steps=operator_steps.life_of_a_new_member,
+)
+WIPE: Final[ListedFault] = Fault(
+    name="wiped disk",
+    applies=lambda target: target.is_cluster and target.scope.fails_over,
+    needs=("wipe", "kill", "hold-writes"),
+    steps=operator_steps.wipe,
+    effect=Effect("disk-empty"),
+    cost_s=6,
+)
+RESTORE: Final[ListedFault] = Fault(
+    name="backup and restore",
+    applies=lambda target: _is_tested(target) and target.is_main,
+    needs=(RESTORE_BACKUP, "kill", "hold-writes"),
+    steps=operator_steps.restore,
+    effect=Effect("kill", counted(RESTORES)),
+    cost_s=9,
+    roles="leader",
+)
+"""It comes first at the leader: without `local_state`, nothing tells what a follower has."""
+RESTORE_OF_A_FOLLOWER: Final = replace(
+    RESTORE,
+    applies=lambda target: target.is_cluster and target.scope.tells_leader,
+    roles="follower",
+)
+UPGRADE: Final[ListedFault] = Fault(
+    name="upgrade after a whole life",
+    applies=lambda target: _is_tested(target) and target.is_main,
+    needs=("upgrade", "kill"),
+    steps=operator_steps.upgrade,
+    effect=Effect(sign=counted(UPGRADED)),
+    cost_s=20,
+    roles="none",
+)
+DOWNGRADE: Final = replace(
+    UPGRADE,
+    name="downgrade",
+    needs=("upgrade", "downgrade", "kill"),
+    steps=operator_steps.downgrade,
+    effect=Effect(sign=counted(DOWNGRADED)),
+    cost_s=10,
+)
 KILL_AT_FILES: Final[ListedFault] = Fault(
     name="kill",
     applies=_is_tested,
@@ -345,6 +435,18 @@ FAULTS: Final = (
     SNAPSHOT_TRANSFER,
     MEMBER_IS_OUT,
     MINORITY_IS_DOWN,
+    SILENCE_AFTER_MAINTENANCE,
+    SILENCE_AFTER_NEW_MEMBERS,
+    SLOW_JOINER,
+    ELECTION_IN_A_JOIN,
+    KILL_OF_A_JOINER,
+    REMOVAL_IN_A_FAILOVER,
+    LIFE_OF_A_NEW_MEMBER,
+    WIPE,
+    RESTORE,
+    RESTORE_OF_A_FOLLOWER,
+    UPGRADE,
+    DOWNGRADE,
     KILL_AT_FILES,
     POWER_LOSS_AT_FILES,
     FULL_DISK,

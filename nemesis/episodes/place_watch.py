@@ -77,8 +77,10 @@ class PlaceWatch:
 
     def before(self, verb: str, nodes: Sequence[str] = (), *words: str) -> None:
         """Note that a step begins."""
-        if verb in ("stop", "fail-disk", "roll-back"):
+        if verb in ("stop", "fail-disk", "roll-back", "wipe"):
             self._leave(nodes)
+        if verb in ("upgrade", "downgrade", "save-backup", "restore-backup"):
+            self._leave(self._faults.members)
         if verb == "stop":
             self._stopped = nodes
         if verb == "maintain":

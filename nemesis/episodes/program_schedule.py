@@ -463,6 +463,19 @@ def before_closing(scope: Scope, *, all_lead: bool) -> Generatorish:
     return {"f": EPISODE, "value": value}
 
 
+def upgrade_steps(scope: Scope) -> Steps:
+    """Return the steps that bring all nodes to the newest version, one version after the other."""
+    return ["upgrade all"] * scope.upgrades if "upgrade" in scope.verbs else []
+
+
+def closing_upgrade(scope: Scope) -> Generatorish:
+    """Return the episode in which the newest version gets all that a run has left on the disks."""
+    if not (steps := upgrade_steps(scope)):
+        return None
+    value = {"steps": [*steps, "await-calm"], "order": [*scope.nodes], "end_ns": scope.end_ns}
+    return {"f": EPISODE, "value": value}
+
+
 def last_episode(scope: Scope) -> Generatorish:
     """Return the episode that ends a run: all nodes crash under load, so that whatever the run has
     left on their disks must carry them. Nothing if they cannot crash.

@@ -1,4 +1,4 @@
-"""Start a node on an older copy of its disk."""
+"""Start a node on an older copy of its disk, or on an empty one."""
 
 from __future__ import annotations
 
@@ -25,7 +25,9 @@ gone when it gets its current one back.
 
 
 class RollbackSteps:
-    """Has the verb ``roll-back``. It is one step, since a part of it would be no rollback."""
+    """Has the verbs ``roll-back`` and ``wipe``. Each is one step: a part of it would be a fault
+    that no store has to survive.
+    """
 
     def __init__(
         self,
@@ -60,10 +62,25 @@ class RollbackSteps:
             self._course.saw(f"{node} has its old disk", "rollbacks")
         else:
             step.failed(f"no write was acknowledged without {node}")
+        await self._start(node, demand)
+
+    async def wipe(self, nodes: Sequence[str]) -> None:
+        """Kill the first node, and start it on an empty disk although it is still a member."""
+        node, demand, step = nodes[0], self._world.system.on_wiped_disk, self._course.step
+        step.makes_own_faults()
+        await self._faults.kill([node])
+        if not await self._await_writes(WRITES) and demand:
+            step.cannot_work(f"no write was acknowledged without {node}, so a wipe may lose some")
+            return
+        await self._world.wipe(node)
+        self._course.saw(f"{node} has an empty disk", "wipes")
+        await self._start(node, demand)
+
+    async def _start(self, node: str, demand: str) -> None:
         if demand == MUST_REFUSE:
             await self._await_refusal(node)
         elif not demand:
-            faults.damaged.append(node)
+            self._faults.damaged.append(node)
         await self._await_calm()
 
     async def _await_refusal(self, node: str) -> None:
@@ -88,7 +105,7 @@ class RollbackSteps:
             self._course.saw(f"{node} has ended, and gets its current disk back")
             await faults.kill([node])
             await self._restart_leader()
-        await world.end_rollback(node)
+        await world.end_refusal(node)
 
     async def _restart_leader(self) -> None:
         """The leader must forget what the node has acknowledged on its old disk. Otherwise the

@@ -28,6 +28,7 @@ from harness.checkers.run.episode_facts import ENTRY, OVERDUE, PLACES
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
+from nemesis.episodes.backup_steps import BackupSteps
 from nemesis.episodes.child_steps import ChildSteps
 from nemesis.episodes.course import Course
 from nemesis.episodes.crash_points import LOG, REJOIN, START
@@ -44,6 +45,7 @@ from nemesis.episodes.refusals import Refusals, Refused
 from nemesis.episodes.replica_steps import ReplicaSteps
 from nemesis.episodes.rollback_steps import RollbackSteps
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
+from nemesis.episodes.version_steps import VersionSteps
 from nemesis.episodes.waits import REACTION_NS, Clients, Patience, wait_until
 from nemesis.episodes.work_steps import WorkSteps
 from nemesis.fault_arguments import Arguments, FaultKind
@@ -165,6 +167,8 @@ class _Runner:
             *(self._replicas, self._installs, rollbacks, self._maintenance),
             MajoritySteps(self._faults, clients, self._course),
             FirstPower(self._faults, self._course, self.await_writes),
+            VersionSteps(self._faults, self._course, self.await_ready, self._await_writes),
+            BackupSteps(self._faults, clients, self._course, self._replicas, self),
         )
         self._signals, self._settings = signals_of(world), settings_of(world)
         self._end_ns = 0
@@ -399,13 +403,27 @@ class _Runner:
                 self._course.saw(f"{node} {what} after an error of its disk", "disk errors")
         faults.errors_before = {}
 
-    async def await_ready(self, nodes: list[str]) -> None:
-        """Wait until the nodes serve, or have met an armed crash or an error of their disk."""
+    async def await_start(self, nodes: list[str]) -> None:
+        """Wait until the nodes run. One that was removed starts only once it has been added."""
+        world = self._world
+        if not await wait_until(world, lambda: all(map(world.running, nodes)), self._work_ns):
+            self._course.step.failed_at(dict.fromkeys(nodes, "it has not started"))
+
+    async def await_ready(self, nodes: list[str], time_ms: str = "") -> None:
+        """Wait until the nodes serve, or have met an armed crash or an error of their disk. After
+        `time_ms` the episode goes on without them.
+        """
         crashed_at = cast("DiskCrashes", self._world).crashed_at
 
         def is_excused() -> bool:
             return any(map(crashed_at, nodes)) or bool(self._faults.with_errors())
 
+        async def is_over() -> bool:
+            return is_excused() or not await cast("ReadyChecks", self._world).not_ready(nodes)
+
+        if time_ms:
+            await outage(self._world, wait_until(self._world, is_over, int(time_ms) * MS_NS))
+            return
         late = await outage(self._world, until_ready(self._world, nodes, is_excused))
         self._course.done["not_ready"] = dict(late)
 

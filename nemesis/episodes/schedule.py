@@ -54,6 +54,8 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the system has other services than that of `nodes`."""
     at_messages: bool = False
     """Whether all episodes crash nodes at their messages."""
+    upgrades: int = 0
+    """How many versions follow the first."""
     awaits_work: bool = False
     """Whether each calm lasts until the work in the background is done."""
     random_end_ns: int = 0

@@ -31,6 +31,9 @@ EPISODE: Final = "episode"
 FIRST_POWER: Final = "first-power"
 """The one verb that a world must know of before its nodes start."""
 
+RESTORE_BACKUP: Final = "restore-backup"
+"""The one verb that takes acknowledged writes back, which not every workload can judge."""
+
 ROLES: Final = (
     "leader",
     "follower",
@@ -85,7 +88,12 @@ VERBS: Final = {
     "jump-clock": Verb(("ROLE", "OFFSET"), "realtime"),
     "damage": Verb(("ROLE", "NUMBER", "NUMBER"), "file-faults"),
     "roll-back": Verb(("ROLE",), "old-disks"),
+    "wipe": Verb(("ROLE",), "wipes"),
     "remove": Verb(("ROLE",), "member-hooks"),
+    "upgrade": Verb(("ROLE",), "versions"),
+    "downgrade": Verb(("ROLE",), "versions"),
+    "save-backup": Verb(("ROLE",), "backups"),
+    RESTORE_BACKUP: Verb((), "backups"),
     "hold-message": Verb(("ROLE",), "moments"),
     "hold-writes": Verb((), "hold-writes"),
     "hold-clients": Verb((), "hold-writes"),
@@ -116,7 +124,8 @@ VERBS: Final = {
     "damage-log": Verb(("ROLE", "NUMBER"), "disk-dump"),
     "await-crash": Verb(("NUMBER",), optional=1),
     "await-error": Verb(("NUMBER",), "disk-ledger", optional=1),
-    "await-ready": Verb(("ROLE",), "logs"),
+    "await-start": Verb(("ROLE",), "logs"),
+    "await-ready": Verb(("ROLE", "NUMBER"), "logs", optional=1),
     "await-log": Verb(("ROLE", "PATTERN"), "logs"),
     "await-file": Verb(("ROLE", "NAME"), "disk-ledger"),
     "await-install": Verb(("ROLE",), "hold-writes"),

@@ -63,8 +63,9 @@ class Clients:
         self.writes = self.reads = 0
         self.served_at: dict[str, None] = {}
         """The nodes at which an operation succeeded."""
+        self.written_at: dict[str, None] = {}
         self.unserved_at: dict[str, None] = {}
-        """Those at which a write did not."""
+        """Those at which a write did, and those at which one did not."""
         self.served_ns = 0
         """When the last acknowledged write of the whole run began."""
         self._since_ns = 0
@@ -73,7 +74,7 @@ class Clients:
     def count_from(self, time_ns: int) -> None:
         """Forget what was achieved so far."""
         self._since_ns, self.writes, self.reads, self.served_at = time_ns, 0, 0, {}
-        self.unserved_at = {}
+        self.written_at, self.unserved_at = {}, {}
 
     def see(self, event: Operation) -> None:
         """Note an event of the history."""
@@ -87,5 +88,7 @@ class Clients:
                 self.writes += not only_reads(event)
                 self.reads += only_reads(event)
                 self.served_at[event.node] = None
+                if not only_reads(event):
+                    self.written_at[event.node] = None
             elif began_ns >= self._since_ns and is_unserved_write(event):
                 self.unserved_at[event.node] = None

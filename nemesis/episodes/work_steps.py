@@ -54,6 +54,11 @@ class WorkSteps:
         if int(count) and limit_ns and not clients.writes + clients.reads:
             self._course.step.failed("no operation succeeded")
 
+    async def hurry(self, count: int) -> None:
+        """Let clients go as fast as they can for so many operations, whatever becomes of them."""
+        with self._pace(BURST_GAP_NS):
+            await self._world.sleep(count * BURST_GAP_NS)
+
     async def await_busy(self) -> None:
         """Wait until the answers show that the backlog is being worked on."""
         with self._waiting(), self._pace(POLL_GAP_NS):

@@ -21,9 +21,13 @@ _ABILITIES = {
     "pause",
     "power",
     "process-kills",
+    "wipes",
 }
 _LACKING = {
-    "ssh": frozenset({"disk-ledger", "file-faults", "member-hooks", "old-disks", "process-kills"})
+    "ssh": frozenset(
+        {"backups", "disk-ledger", "file-faults", "member-hooks", "old-disks", "process-kills"}
+        | {"wipes"}
+    )
 }
 """World -> what it cannot do."""
 
@@ -34,18 +38,21 @@ def abilities(
     world: str = "local",
     *,
     hooks: bool = False,
+    backups: bool = False,
     further: Collection[str] = (),
 ) -> frozenset[str]:
     """Return what the world `world` can do to a program with so many `versions`.
 
     Links need two `nodes`, or `further` ones of another service; a minority needs three `nodes`.
-    Wall clocks can be set wrong on x86-64 only. Members change if the system has `hooks` for that.
+    Wall clocks can be set wrong on x86-64 only. Members change if the system has `hooks` for that,
+    and it may have others for `backups`.
     """
     upgrades = {"versions"} if versions > 1 else set()
     links = {"cut", "link-faults"} if nodes > 1 or further else set()
     clocks = {"realtime"} if platform.machine() == "x86_64" else set()
     able = _ABILITIES | links | clocks | upgrades | ({"minority"} if nodes > 2 else set())
     able |= {"member-hooks"} if hooks and nodes > 2 else set()
+    able |= {"backups"} if backups else set()
     able |= {"clock-rate", "moments"} if world == "sim" else set()
     able |= {"message-crashes"} if world in ("sim", "local") else set()
     return frozenset(able - _LACKING.get(world, frozenset()))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from math import inf
 from pathlib import Path
@@ -13,7 +14,7 @@ from typing import Any, cast
 import msgspec
 
 from cluster.node_names import OWN, service_of
-from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK
+from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK, WIPED_DISK
 from cluster.rules import Rules
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.compose.shared_networks import SharedNetworks
@@ -21,12 +22,13 @@ from cluster.systems.dependency import Dependency
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
 from cluster.trace import LIMIT_LIFTED
-from cluster.worlds.damage import require_stopped
+from cluster.worlds.damage import DamageImpossible, require_stopped
 from cluster.worlds.disks.data_directories import DataDirectories
 from cluster.worlds.message_points import Message, MessageWatch
 from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.leadership import Leadership
+from cluster.worlds.system.preparation import prepare
 from cluster.worlds.system.processes import NodeProcesses
 from cluster.worlds.world import (
     STRIKE_TIMEOUT_S,
@@ -164,26 +166,47 @@ class HostFaults(NodeProcesses):
             await asyncio.to_thread(self._directories.keep_current, node)
         done = await asyncio.to_thread(self._directories.damage, affected, damage)
         for name in affected:
-            slot = self._slots[name]
-            await slot.host.settle()
+            await self._slots[name].host.settle()
             if damage.kind != "keep":
-                slot.damaged |= demand != MUST_CATCH_UP
-                self._fault(OLD_DISK if demand else f"disk-{damage.kind}", name)
-        if demand == MUST_REFUSE:
-            self._slots[node].refusal = self.system.old_disk_message
-        elif demand:  # from now on nothing excuses the node
-            self._fault("disk-heal", node)
+                action = OLD_DISK if demand else f"disk-{damage.kind}"
+                self._note_damage(name, action, demand, self.system.old_disk_message)
         return done
 
-    async def end_rollback(self, node: str) -> None:
-        """Give a node that has refused its old disk the current one back. One that runs keeps the
-        old one, since it has acknowledged writes there.
+    async def wipe(self, node: str) -> None:
+        """Take the disk of a stopped member, which then starts as it did the first time."""
+        slot, demand = self._slots[node], self.system.on_wiped_disk
+        if demand == MUST_REFUSE:
+            await asyncio.to_thread(self._directories.keep_current, node)
+            slot.had_rejoined = slot.node.rejoined
+        await self._empty_disk(node)
+        slot.node.rejoined = False
+        await prepare(self.system, slot, self._thread)
+        action = WIPED_DISK if demand else "disk-wipe"
+        self._note_damage(node, action, demand, self.system.wiped_disk_message)
+
+    async def _empty_disk(self, node: str) -> None:
+        with suppress(DamageImpossible):  # it has no files
+            await asyncio.to_thread(self._directories.damage, [node], FileDamage(kind="wipe"))
+
+    def _note_damage(self, node: str, action: str, demand: str, message: str) -> None:
+        slot = self._slots[node]
+        slot.damaged |= demand != MUST_CATCH_UP
+        self._fault(action, node)
+        if demand == MUST_REFUSE:
+            slot.refusal = message
+        elif demand:  # from now on nothing excuses the node
+            self._fault("disk-heal", node)
+
+    async def end_refusal(self, node: str) -> None:
+        """Give a node that has refused an old or wiped disk the current one back. One that runs
+        keeps what it has, since it has acknowledged writes there.
         """
         slot = self._slots[node]
         if not slot.running:
             await asyncio.to_thread(self._directories.restore_current, node)
             await slot.host.settle()
-        slot.damaged, slot.refusal, slot.failed_starts = False, "", 0
+            slot.node.rejoined |= slot.had_rejoined
+        slot.damaged, slot.refusal, slot.failed_starts, slot.had_rejoined = False, "", 0, False
         self._fault("disk-heal", node)
 
     # -- crashes at messages -----------------------------------------------------------------------

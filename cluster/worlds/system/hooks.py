@@ -74,11 +74,13 @@ async def ask_hook(
         return await _within(limit_s, late, thread, hook, arguments)
 
 
-async def try_hook(system: System, name: str, hook: Callable[..., Any], *arguments: Any) -> str:
-    """Do the same for at most as long as a start may take; return the error, or ``""``."""
+async def try_hook(
+    system: System, name: str, hook: Callable[..., Any], *arguments: Any, limit_s: float = 0.0
+) -> str:
+    """Do the same, by default for as long as a start may take; return the error, or ``""``."""
     try:
         with named_wait(f"{_described(name, arguments)} to return"):
-            await ask_hook(system, start_timeout_s(system), name, hook, *arguments)
+            await ask_hook(system, limit_s or start_timeout_s(system), name, hook, *arguments)
     except Exception as error:  # noqa: BLE001 - it is tried again
         return " ".join(str(error).split()) or type(error).__name__
     return ""

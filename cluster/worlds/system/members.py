@@ -8,20 +8,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from cluster.rules import Rules
 from cluster.systems.system import System
-from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.system.faults import HostFaults
 from cluster.worlds.system.hooks import try_hook
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.preparation import prepare
-from cluster.worlds.world import FileDamage
 
 _AGAIN_S = 0.2
 
@@ -62,17 +59,22 @@ class Members(HostFaults):
         slot.is_leaving, slot.is_out = False, True
         self._fault("remove", name)
         await self.kill(name)
-        with suppress(DamageImpossible):  # it has no files
-            await asyncio.to_thread(self._directories.damage, [name], FileDamage(kind="wipe"))
+        await self._empty_disk(name)
         has_left.set()
         await wanted.wait()
         slot.node.rejoined = True
         await prepare(self.system, slot, self._thread)
         await self._until_done(self.system.add_member, slot)
-        slot.is_out, slot.changing, self._change = False, "", None
-        slot.is_joining = True
+        slot.is_out, slot.is_joining = False, True
+        joins_as_learner = type(self.system).promote_member is not System.promote_member
+        if joins_as_learner:
+            self._fault("add-learner", name)
+            await self.launch([name])
+            await self._until_done(self.system.promote_member, slot)
+        slot.changing, self._change = "", None
         self._fault("add", name)
-        await self.launch([name])
+        if not joins_as_learner:
+            await self.launch([name])
 
     async def _until_done(self, hook: Callable[..., Any], slot: NodeSlot) -> None:
         """Call `hook` with the other nodes that run, each time with another one first."""

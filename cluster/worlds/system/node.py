@@ -95,7 +95,9 @@ class NodeSlot:
         """CLOCK_MONOTONIC until which its memory was limited; infinite while it is."""
         self.damaged = self.came_late = False
         self.refusal = ""
-        """While it has an old disk: the pattern of the line with which it must end."""
+        """While it has an old or wiped disk: the pattern of the line with which it must end."""
+        self.had_rejoined = False
+        """While it must refuse a wiped disk: `Node.rejoined` for the disk that it gets back."""
         self.began_ns = 0
         """CLOCK_MONOTONIC at which the newest process began."""
         self.running_version = ""

@@ -128,7 +128,7 @@ class NodeProcesses(FaultTimeline):
 
     async def _launch_service(self, slots: Sequence[NodeSlot], changes: Mapping[str, Any]) -> None:
         service, name = slots[0].service, slots[0].node.service
-        if slots[0].incarnations and not self._running_nodes(name):
+        if slots[0].incarnations and not (self._running_nodes(name) or changes.get("is_first")):
             await run_hook(self.system, self._thread, "recover", service.recover, self.places(name))
         if service.in_order:
             await self._launch_in_order(slots, changes)
@@ -227,6 +227,10 @@ class NodeProcesses(FaultTimeline):
     def version_of(self, node: str) -> str:
         """See `Versions`."""
         return self._slots[node].node.version
+
+    def set_version(self, node: str, version: str) -> None:
+        """See `Versions`."""
+        self._slots[node].node.version = version
 
     def _ended(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
         slot.running, slot.exit_code = False, exit_code

@@ -48,6 +48,8 @@ class CrashedNode(msgspec.Struct, frozen=True, kw_only=True):
     """Empty after a power loss, which ends a boot."""
     membership: Membership = "member"
     has_rejoined: bool = False
+    version: str = ""
+    """The one with which it starts, if the system has several."""
 
     def without_given(self, numbers: Mapping[str, int]) -> CrashedNode:
         """Move to `given` the files that still have these `numbers`."""
@@ -145,6 +147,7 @@ class ResumedWorld(SystemWorld):
         if node.boot_id:
             host.boot_id = UUID(node.boot_id)
         slot.node.rejoined = node.has_rejoined
+        slot.node.version = node.version or slot.node.version
         slot.is_leaving = node.membership == "changing"
         slot.is_out = node.membership == "out"
         slot.incarnations = [

@@ -2,7 +2,7 @@
 
 It knows nothing about the program but what its `System` says: a command, a ready check, a client.
 This module has the start and the end of a run, and what the harness asks about the nodes; the
-faults are in `processes`, `faults` and `members`, repairs in `recovery`.
+faults are in `processes`, `faults` and `members`, repairs in `recovery`, restores in `backups`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from cluster.systems.compose.deployment import containers_of
 from cluster.systems.dependency import Dependency
 from cluster.systems.secrets_around import secrets_of_system
 from cluster.systems.services import client_nodes, methods_of_stores, services_of, stores_of
-from cluster.systems.system import System, changes_members
+from cluster.systems.system import System, changes_members, has_backups
 from cluster.trace import Fault, Stopped
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import SETUP_TIMED_OUT, WorldFailed, how_to_wait_longer, unknown_exit
@@ -42,6 +42,7 @@ from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.system import readiness
 from cluster.worlds.system.abilities import abilities
 from cluster.worlds.system.assertions import events_of
+from cluster.worlds.system.backups import Backups
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_assertions import ClientAssertions
 from cluster.worlds.system.client_programs import (
@@ -63,10 +64,10 @@ from cluster.worlds.system.open_connections import views_of
 from cluster.worlds.system.port_history import PortHistory
 from cluster.worlds.system.preparation import make_slots, prepare
 from cluster.worlds.system.programs import program_versions, service_versions
-from cluster.worlds.system.recovery import ExitRules, Recovery
+from cluster.worlds.system.recovery import ExitRules
 
 
-class SystemWorld(Recovery):
+class SystemWorld(Backups):
     """A world for any program; see `cluster.worlds.world.World`."""
 
     def __init__(
@@ -90,7 +91,10 @@ class SystemWorld(Recovery):
         self.versions = tuple(system.versions)
         own = len(first_service(nodes))
         hooks, further = changes_members(type(system)), nodes[own:]
-        self.capabilities = abilities(own, len(self.versions), name, hooks=hooks, further=further)
+        backups = has_backups(type(system))
+        self.capabilities = abilities(
+            own, len(self.versions), name, hooks=hooks, backups=backups, further=further
+        )
         self.failover_ns = round(system.failover_timeout_s * 1e9)
         self.client_nodes = client_nodes(system, own)
         self._first_versions = [*first_versions] or [*self.versions[:1]] * own
@@ -177,6 +181,12 @@ class SystemWorld(Recovery):
         self._is_up = True
         await asyncio.gather(*(watch.look_once() for watch in self._port_watches()))
 
+    async def _start_as_new(self) -> None:
+        slots = self._slots_of(OWN)
+        await self._first_start(slots)
+        await self._set_up(OWN)
+        await asyncio.gather(*(slot.host.end_first_start(is_trusted=True) for slot in slots))
+
     async def _end_first_start(self) -> None:
         await asyncio.gather(
             *(
@@ -207,7 +217,7 @@ class SystemWorld(Recovery):
         groups = [[slot] for slot in slots] if slots[0].service.in_order else [[*slots]]
         for group in groups:
             await self._prepare(group)
-            await self.start_together([slot.node.name for slot in group])
+            await self.start_together([slot.node.name for slot in group], is_first=True)
             await readiness.await_first_start(self.system, group)
 
     async def _prepare(self, slots: Sequence[NodeSlot]) -> None:

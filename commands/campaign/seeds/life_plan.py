@@ -89,13 +89,12 @@ def plan_lives(given: Scenario, system: System, workloads: Collection[str]) -> L
     if given.faults or given.nodes == 1 or is_application(system) or EXACT in given.options:
         return None
     scope = Scope(nodes=(), verbs=())
-    if draws_its_kind(given, system):
+    if draws_its_kind(given):
         searched = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=LIFE))
         scope = episode_scope(resolve(searched, system))
     usable = [name for name in RESUMABLE if name in workloads]
     further, is_recorded = ", ".join(further_nodes(system)), given.world in ("local", "docker")
     obstacles = {
-        "they and the list of faults need a system with one version": len(system.versions) > 1,
         CHOSEN_FAULTS: not scope.verbs,
         f"they need the nodes of one store alone, without {further}": bool(further),
         "they need the nodes of one store, and these are several": len(stores_of(system)) > 1,

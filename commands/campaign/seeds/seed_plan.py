@@ -26,6 +26,7 @@ from commands.campaign.systems.faults import episode_scope, everyday_list, plann
 from commands.campaign.systems.joint_scenarios import with_workloads
 from commands.campaign.systems.options import VALUE_BYTES
 from commands.campaign.systems.resolved_run import resolve
+from commands.campaign.systems.restorable import why_no_restore
 from harness.list_entries import entry_name
 from harness.scenario import (
     ALL_NEMESES,
@@ -40,7 +41,13 @@ from harness.scenario import (
 from nemesis.catalogue import nemeses_in
 from nemesis.episodes.entry_order import beside_crash_states
 from nemesis.episodes.everyday import EVERYDAY, Seen
-from nemesis.episodes.listed_faults import FIRST_POWER_LOSS, LARGE_STATE, fault_of, needs_transfer
+from nemesis.episodes.listed_faults import (
+    FIRST_POWER_LOSS,
+    LARGE_STATE,
+    RESTORE,
+    fault_of,
+    needs_transfer,
+)
 from nemesis.episodes.program_schedule import MESSAGES, possible_openings
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
@@ -117,13 +124,16 @@ def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: 
     """Return the plan of one seed; its `time_limit_s` is its deadline.
 
     `given` has the seed and its workloads. Its options and its `chosen` fields stay. So do faults
-    that are listed or named one by one, and those of an upgrade.
+    that are listed or named one by one.
     """
     if given.faults:
         return given
     draw = Tape(given.seed).stream("kind of run")
     plan = given
-    if draws_its_kind(given, system):
+    if draws_its_kind(given):
+        if why_no_restore(given, system):  # the list may have one for the other workloads
+            due = {one: cost_s for one, cost_s in place.due.items() if fault_of(one) is not RESTORE}
+            place = place._replace(due=due)
         kind, turn = _kind_at(place, given, system, chosen)
         plan = _with_faults(given, system, place, kind, turn)
         plan = _with_deadline(plan, system, place, is_chosen="time_limit_s" in chosen)
@@ -138,7 +148,7 @@ def listed_faults(
     given: Scenario, system: System, seen: Seen, *, has_states: bool = False
 ) -> dict[str, float]:
     """Return the list of faults of a search in its order, with the seconds that each costs."""
-    if given.faults or not draws_its_kind(given, system):
+    if given.faults or not draws_its_kind(given):
         return {}
     plan = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=EVERYDAY))
     entries = everyday_list(resolve(plan, system), seen)
@@ -158,9 +168,9 @@ def listed_seeds(given: Scenario, system: System) -> tuple[int, int]:
     return 1 if system.on_old_disk else FIXED_TURNS, kinds.CLUSTER_LISTS_EVERY
 
 
-def draws_its_kind(given: Scenario, system: System) -> bool:
+def draws_its_kind(given: Scenario) -> bool:
     """Return whether the user has left the faults to the search."""
-    return len(system.versions) < 2 and {*given.nemesis} <= {ALL_NEMESES, SURVIVABLE}
+    return {*given.nemesis} <= {ALL_NEMESES, SURVIVABLE}
 
 
 def plan_trial(given: Scenario) -> Scenario:

@@ -35,6 +35,7 @@ VERB_OF_NEMESIS = {
     "clock": "slow-clock",
 }
 """Nemesis -> the verb of episodes that makes its kind of fault."""
+_HOW_TO_GIVE_VERSIONS = " (-o versions=old=PROGRAM,new=PROGRAM)"
 
 
 def check_faults(
@@ -43,6 +44,7 @@ def check_faults(
     usual: Collection[str] = System.faults,
     *,
     hooks: bool = False,
+    why_no_restore: str = "",
     own: Sequence[str] = (),
     further: Collection[str] = (),
 ) -> list[str]:
@@ -58,6 +60,12 @@ def check_faults(
                 check_word(f"{fault.f}: version", version, versions)
         nodes = (*(own or node_names(scenario.nodes)), *further)
         lacking = sorted(exact_package(scenario, nodes).needs - able)
+        if "backups" in lacking:
+            if why_no_restore:
+                raise UnsupportedByWorld(
+                    f"{scenario.system} cannot save or restore a backup here: {why_no_restore}"
+                )
+            lacking.remove("backups")
         if lacking == ["member-hooks"]:
             raise UnsupportedByWorld(
                 f"the step remove needs three nodes, a system with remove_member, and another "
@@ -65,6 +73,7 @@ def check_faults(
             )
         if lacking:
             needs = listed_needs(lacking).replace("moments", "a simulation (--world sim)")
+            needs += _HOW_TO_GIVE_VERSIONS if VERSIONS in lacking else ""
             raise UnsupportedByWorld(
                 f"{scenario.system} cannot have these faults in the world {scenario.world}: "
                 f"they need {needs}"
@@ -109,5 +118,5 @@ def _why_not(lacking: list[str], scenario: Scenario) -> str:
     if "realtime" in lacking:
         reason = "it needs an x86-64 processor"
     if VERSIONS in lacking:
-        reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
+        reason += _HOW_TO_GIVE_VERSIONS
     return reason

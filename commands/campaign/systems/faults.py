@@ -21,7 +21,9 @@ from commands.campaign.run.shared_plan import (
 from commands.campaign.systems.everyday_list import list_for
 from commands.campaign.systems.fault_choice import VERB_OF_NEMESIS, check_faults
 from commands.campaign.systems.resolved_run import ResolvedRun
+from commands.campaign.systems.restorable import why_no_restore
 from commands.campaign.systems.services import at_services, further_scopes, last_episodes
+from commands.campaign.systems.versions import FIRST_VERSIONS
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS, Generatorish
 from harness.list_entries import entry_name, fault_and_place, target_and_fault, target_name
@@ -37,11 +39,12 @@ from nemesis.episodes.program_schedule import (
     MESSAGES,
     OPENINGS,
     before_closing,
+    closing_upgrade,
     last_episode,
     program_openings,
 )
 from nemesis.episodes.schedule import EPISODES, Scope
-from nemesis.episodes.steps import EPISODE, VERBS
+from nemesis.episodes.steps import EPISODE, RESTORE_BACKUP, VERBS
 from nemesis.fault_arguments import check_word
 from nemesis.old_options import with_old_options
 from nemesis.package import Package
@@ -108,10 +111,11 @@ def _episodes_of_entries(run: ResolvedRun) -> Generatorish:
 
 def _closing(run: ResolvedRun, scope: Scope) -> Generatorish:
     """Return the episodes that end a run."""
+    upgrade = [one for one in [closing_upgrade(scope)] if one]
     if run.scenario.kind == EVERYDAY:  # the other services have entries for their crashes
-        return last_episode(scope)
+        return [*upgrade, last_episode(scope)]
     crashes: Generatorish = last_episodes(run.system, scope)
-    closing = [before_closing(scope, all_lead=run.scenario.drawn.all_lead), crashes]
+    closing = [before_closing(scope, all_lead=run.scenario.drawn.all_lead), *upgrade, crashes]
     # The short seed that begins a search has no time for faults but these.
     return [_episodes_of_entries(run), *closing] if run.scenario.drawn.entries else closing
 
@@ -191,14 +195,24 @@ def episode_scope(run: ResolvedRun) -> Scope:
     system's own.
     """
     scenario, system = run.scenario, run.system
-    hooks = changes_members(type(system))
-    able = abilities(scenario.nodes, world=scenario.world, hooks=hooks, further=run.service_nodes)
+    able = abilities(
+        scenario.nodes,
+        len(system.versions),
+        scenario.world,
+        hooks=changes_members(type(system)),
+        backups=not why_no_restore(scenario, system),
+        further=run.service_nodes,
+    )
     allowed = [name for name in run.nemeses if name != EPISODES] or _of_episodes(scenario, system)
     verbs = [verb for name, verb in VERB_OF_NEMESIS.items() if name in allowed]
     verbs += ["stop", "remove"] if "kill" in allowed else []  # these end the node's process
     kind, drawn = type(system), scenario.drawn
     verbs += ["kill-process", "crash-at-next-message"] if drawn.kind == EVERYDAY else []
-    verbs += ["roll-back"] if drawn.kind == EVERYDAY and system.on_old_disk else []
+    if drawn.kind == EVERYDAY:
+        promised = {"roll-back": system.on_old_disk, "wipe": system.on_wiped_disk}
+        verbs += [*(verb for verb in promised if promised[verb]), RESTORE_BACKUP]
+    if drawn.kind and "upgrade" in allowed and FIRST_VERSIONS not in scenario.options:
+        verbs += ["upgrade", *["downgrade"] * system.may_downgrade]
     for name in drawn.episodes:
         check_word("drawn.episodes:", name, OPENINGS)
     # A stored seed may be run again with a time limit beyond the budget of its search.
@@ -211,6 +225,7 @@ def episode_scope(run: ResolvedRun) -> Scope:
         starts_in_parts=kind.recover is System.recover and not system.in_order,
         among_services=bool(services_of(system)),
         at_messages=drawn.kind == MESSAGES and "message-crashes" in able,
+        upgrades=len([*system.versions][1:]),
         awaits_work=awaits_work(scenario),
         first=drawn.episodes,
         writes_max=drawn.writes_max,

@@ -15,7 +15,7 @@ from cluster.node_names import service_of
 from cluster.systems.compose.antithesis import templates_of
 from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import client_nodes, is_worker, kind_of, methods_at, stores_of
-from cluster.systems.system import System
+from cluster.systems.system import System, has_backups
 from cluster.worlds.linux.machine_speed import processor_slowness
 from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.run_signals import RunSignals
@@ -39,6 +39,7 @@ from harness.checkers.run.first_answers import FirstAnswers
 from harness.checkers.run.late_jobs import LateJobs
 from harness.checkers.run.node_agreement import NodeAgreement
 from harness.checkers.run.recovery import AWAIT_SERVICE
+from harness.checkers.run.restores import across_restores
 from harness.checkers.run.shared_data import SharedData
 from harness.checkers.run.unused_disks import UnusedDisks
 from harness.checkers.run.wall_clocks import WallClocks
@@ -200,6 +201,8 @@ def plan_system(
     test = msgspec.structs.replace(
         test, overtime_ns=overtime_ns, concurrency=load.threads, client_nodes=load.nodes or asked
     )
+    if has_backups(type(system)):
+        test = msgspec.structs.replace(test, checkers=tuple(map(across_restores, test.checkers)))
     return SystemPlan(
         scenario=scenario,
         test=test,

@@ -36,9 +36,9 @@ STEPS_INSTEAD: Final = {
 
 ACTIONS: Final = frozenset(
     {"cut", "cut-clients", "degrade", "heal", "hold", "stall", "pause", "resume"}
-    | {"kill-process", "clean-stop", "remove", "add", "limit", LIMIT_LIFTED}
+    | {"kill-process", "clean-stop", "remove", "add-learner", "add", "limit", LIMIT_LIFTED}
     | {"clock-set", "clock-right", "clock-rate"}
-    | {f"disk-{kind}" for kind in ("eio", "full", "slow", "small", "old", "heal")}
+    | {f"disk-{kind}" for kind in ("eio", "full", "slow", "small", "old", "empty", "heal")}
     | {f"disk-{kind}" for kind in ("flip", "truncate", "stale", "wipe", "swap")}
 )
 """The faults that the worlds of systems record as events."""

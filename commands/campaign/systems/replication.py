@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from cluster.systems.system import has_backups
 from commands.campaign.systems.everyday_list import is_application
 from commands.campaign.systems.resolved_run import ResolvedRun
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.run.majority import MajorityServes
 from harness.checkers.run.node_agreement import AGREED, REPLAYS
-from harness.checkers.run.rollbacks import Rollbacks
+from harness.checkers.run.restores import RESTORED, Restores
+from harness.checkers.run.rollbacks import WIPED, Rollbacks
 from harness.checkers.run.synced_writes import SURVIVED, SyncedWrites
 from harness.checkers.traits import Tick, Traits
 from harness.generator import SECOND_NS
@@ -44,6 +46,13 @@ def replication_checkers(
     needs = dict.fromkeys((AGREED, REPLAYS), "local_state") if not is_compared else {}
     if is_replicated or system.on_old_disk:
         checkers.append(Rollbacks(system.on_old_disk, system.old_disk_message, limit_ns))
+    if system.on_wiped_disk:
+        demand, message = system.on_wiped_disk, system.wiped_disk_message
+        checkers.append(Rollbacks(demand, message, limit_ns, WIPED))
+    if has_backups(type(system)):
+        checkers.append(Restores(nodes))
+    else:
+        needs[RESTORED] = "save_backup"
     if "power" not in (*nemeses_in(system.faults), *run.nemeses):
         needs[SURVIVED] = "power in faults"
     elif is_replicated:

@@ -16,6 +16,7 @@ from cluster.systems.system import System, changes_members
 from commands.campaign.project.systems import load_system_of
 from commands.campaign.systems.fault_choice import check_faults
 from commands.campaign.systems.options import system_with_options
+from commands.campaign.systems.restorable import why_no_restore
 from harness.scenario import Scenario, workloads_in
 from workloads.catalogue import WORKLOADS, WorkloadEntry
 
@@ -49,7 +50,13 @@ def resolve(scenario: Scenario, system: System | None = None) -> ResolvedRun:
     own, further = own_nodes(system, scenario.nodes), further_nodes(system)
     hooks = changes_members(type(system))
     nemeses = check_faults(
-        scenario, system.versions, system.faults, hooks=hooks, own=own, further=further
+        scenario,
+        system.versions,
+        system.faults,
+        hooks=hooks,
+        why_no_restore=why_no_restore(scenario, system),
+        own=own,
+        further=further,
     )
     return ResolvedRun(
         scenario=scenario,

@@ -35,16 +35,19 @@ from harness.scenario import FaultEntry, Scenario
 from nemesis.catalogue import NEMESES, nemeses_in
 from nemesis.episodes.program_schedule import last_episode, program_episodes
 from nemesis.episodes.schedule import EPISODES, Scope
+from nemesis.episodes.steps import RESTORE_BACKUP
 from nemesis.fault_arguments import check_fault_word
 from nemesis.package import Package
 from nemesis.services import one_of, shared
 from nemesis.targets import service_word
-from nemesis.upgrade import UpgradeNemesis
 
 _OWN_NEMESES = ("upgrade", "downgrade", "damage")
-_OWN_VERBS = ("remove", "maintain", "damage")
-"""Only the system has versions, hooks for members and maintenance. Random damage is always at its
-last node.
+_OF_OPERATORS = (
+    *("remove", "maintain", "wipe", "upgrade", "downgrade", "save-backup", RESTORE_BACKUP),
+)
+_OWN_VERBS = (*_OF_OPERATORS, "damage")
+"""Only the system has versions, and hooks for members, maintenance and backups. Random damage is
+always at its last node.
 """
 
 
@@ -67,7 +70,7 @@ def check_services(system: System, scenario: Scenario) -> None:
         for what, service, role in _aims(fault):
             if service not in services_of(system):
                 continue
-            if what in (*UpgradeNemesis.fs, "remove", "maintain"):
+            if what in _OF_OPERATORS and (what, fault.f) != ("wipe", "wipe"):
                 raise UserMistake(
                     f"{what} is for the system's own nodes, not for those of {service}"
                 )

@@ -10,9 +10,17 @@ from cluster.systems.services import is_only_yaml
 from cluster.systems.system import System, changes_members
 from cluster.worlds.system.abilities import abilities
 from commands.campaign.systems.faults import faults_left_out
+from commands.campaign.systems.restorable import why_no_restore
 from harness.checkers.run.assertions import never_met
 from harness.checkers.run.crash_facts import in_vain, kinds_without_effect, struck_kinds
-from harness.checkers.run.episode_facts import ENTRIES_MISSED, INSTALLED, OVERDUE
+from harness.checkers.run.episode_facts import (
+    DOWNGRADED,
+    ENTRIES_MISSED,
+    INSTALLED,
+    OVERDUE,
+    RESTORES,
+    UPGRADED,
+)
 from harness.checkers.run.exit_codes import never_ended
 from harness.checkers.run.fault_effects import WRITES_TORN
 from harness.fault_names import (
@@ -90,7 +98,7 @@ def left_out(
         counts["a crash in a recovery"] = ("kill", episodes.get("crashes in recovery"))
         counts["an error of its disk"] = ("disk", episodes.get("disk errors"))
     is_blind = bool(episodes.get("messages not watched"))
-    if profiles and _draws_messages(scenario, system) and not is_blind:
+    if profiles and _draws_messages(scenario) and not is_blind:
         counts["a crash at a message"] = ("kill", episodes.get("crashes at messages"))
     idle = kinds_without_effect(facts)  # `went_through` lists these
     counts = {what: one for what, one in counts.items() if one[0] not in idle}
@@ -129,6 +137,17 @@ def _left_out_of_a_database(
     if len(system.versions) < 2:
         advice = _in_python(type(system), "attribute versions")
         never.append(f"no node was upgraded: the system has one version{advice}")
+    else:
+        promises = {
+            "no node was downgraded": "may_downgrade",
+            "no version started on the crash states of another": "upgrades_after_crash",
+        }
+        missing = {what: name for what, name in promises.items() if not getattr(system, name)}
+        never += [f"{what}: that needs {name}" for what, name in missing.items()]
+    if scenario.nodes > 2 and not system.on_wiped_disk:
+        never.append("no member was wiped: that needs on_wiped_disk")
+    if reason := why_no_restore(scenario, system):
+        never.append("no backup was restored" + ("" if is_yaml else f": {reason}"))
     not_run = [name for name in ON_SYSTEMS if name not in workloads]
     if not_run and is_yaml and not any("client" in one.settings for one in containers.values()):
         never.append(f"workloads not run: {', '.join(not_run)}")
@@ -145,8 +164,8 @@ def _in_python(system: type[System], advice: str) -> str:
     return "" if is_only_yaml(system) else f" ({advice})"
 
 
-def _draws_messages(scenario: Scenario, system: System) -> bool:
-    has_kinds = {*scenario.nemesis} <= {ALL_NEMESES, SURVIVABLE} and len(system.versions) < 2
+def _draws_messages(scenario: Scenario) -> bool:
+    has_kinds = {*scenario.nemesis} <= {ALL_NEMESES, SURVIVABLE}
     return has_kinds and "message-crashes" in abilities(scenario.nodes, world=scenario.world)
 
 
@@ -212,7 +231,7 @@ def went_through(
             ("crashes at messages",) * 2,
             ("crashes in recovery",) * 2,
             ("messages awaited in vain",) * 2,
-            (OVERDUE, OVERDUE),
+            *((name, name) for name in (RESTORES, UPGRADED, DOWNGRADED, OVERDUE)),
             ("disk errors met", "disk errors"),
             ("waits in vain with no fault in force", "waits in vain"),
         )

@@ -39,6 +39,7 @@ class FencedLock:
     name = "fenced-lock"
     traits = Traits(
         judges_part=True,
+        after_restore="begins anew",
         ticks=(
             Tick("fencing tokens only grew", "{lock_grants:grant}"),
             Tick(

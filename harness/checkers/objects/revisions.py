@@ -18,6 +18,7 @@ class Revisions:
     traits = Traits(
         judges_part=True,
         scope="the run",
+        after_restore="begins anew",
         ticks=(Tick("revisions were unique and rose", "{revisions_seen:revision}"),),
     )
 

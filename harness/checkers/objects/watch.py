@@ -52,6 +52,7 @@ class Watch:
     name = "watch"
     traits = Traits(
         judges_part=True,
+        after_restore="begins anew",
         ticks=(Tick("watchers got every change once and in order", "{watch_events:event}"),),
     )
 

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from cluster.node_names import is_majority
-from cluster.old_disks import OLD_DISK
+from cluster.old_disks import OLD_DISK, WIPED_DISK
 from cluster.trace import Event, Fault, Repaired, Stopped, WorkLost, ZerosLeft
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.disk_faults import is_disk_fault, is_file_damage
@@ -46,12 +46,12 @@ _CLEAN_STOP = "a clean stop"
 _PROCESS_KILL = "a kill of one process"
 _DAMAGE = "damaged files"
 _FAILING_DISK = "a failing disk"
-_OLD_DISK = "an old disk"
+_DISKS = {OLD_DISK: "an old disk", WIPED_DISK: "a wiped disk"}
 REPAIR = "a repair"
 FAULT_WORDS = (
     *_CRASHES.values(),
     *(words for words, _ in _LASTING.values()),
-    *(_CLEAN_STOP, _PROCESS_KILL, _DAMAGE, _FAILING_DISK, _OLD_DISK, REPAIR),
+    *(_CLEAN_STOP, _PROCESS_KILL, _DAMAGE, _FAILING_DISK, *_DISKS.values(), REPAIR),
 )
 """All kinds of fault that can be named with a finding."""
 
@@ -312,7 +312,7 @@ def _struck(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[tuple[
         elif is_file_damage(event):
             struck[_DAMAGE, event.node] = ""
         elif is_disk_fault(event):
-            words = _OLD_DISK if event.action == OLD_DISK else _FAILING_DISK
+            words = _DISKS.get(event.action, _FAILING_DISK)
             struck[words, event.node] = "disk-heal"
         elif event.action in _LASTING and event.target:
             words, end = _LASTING[event.action]

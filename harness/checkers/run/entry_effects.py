@@ -25,6 +25,7 @@ Struck = Literal[
     "clock-set",
     "remove",
     "disk-old",
+    "disk-empty",
     "disk-full",
     "disk-eio",
 ]

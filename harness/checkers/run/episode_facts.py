@@ -20,5 +20,9 @@ INSTALLS = "installs"
 """The field that lists the snapshots which nodes have got from their peers, each with its size."""
 INSTALLED, FILES_AWAITED = "snapshots installed", "files awaited"
 FIRST_FILES_LOST = "nodes that lost files of their first start"
-COUNTS = (INSTALLED, FILES_AWAITED, FIRST_FILES_LOST, "crash points", "crashes at messages")
+RESTORES, UPGRADED, DOWNGRADED = "backups restored", "nodes upgraded", "nodes downgraded"
+COUNTS = (
+    *(INSTALLED, FILES_AWAITED, FIRST_FILES_LOST, RESTORES, UPGRADED, DOWNGRADED),
+    *("crash points", "crashes at messages"),
+)
 """The counts of an episode that can show the effect of an entry."""

@@ -16,7 +16,7 @@ _UNDOES: Final = {
     "clock-right": ("clock-set",),
     DRIFT_ENDED: ("clock-rate",),
     LIMIT_LIFTED: ("limit",),
-    "add": ("remove",),
+    "add": ("remove", "add-learner"),
 }
 """An action -> how the names of the faults begin that it ends."""
 _LASTING_MARKS: Final = ("damage", "kill-process")

@@ -56,6 +56,7 @@ _OF_STEPS: Final[Mapping[str, Sequence[str]]] = {
     "fail-disk": _DISK_ERRORS,
     "arm-error": _DISK_ERRORS,
     "damage": ("disk-flip",),
+    "wipe": ("disk-wipe", "disk-empty"),
     "remove": ("remove",),
     "change": (MEMBERSHIP_CHANGE,),
     "hold-message": ("hold",),

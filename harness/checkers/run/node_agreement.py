@@ -133,6 +133,7 @@ class NodeAgreement:
         time_may_settle=False,
         scope="the run",
         is_main=True,
+        after_restore="goes on",
         ticks=(
             Tick(
                 AGREED,

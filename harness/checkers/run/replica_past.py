@@ -4,8 +4,8 @@ import re
 from itertools import groupby
 from typing import Final
 
-from cluster.old_disks import OLD_DISK
-from cluster.trace import Event, Fault, Repaired, Stopped
+from cluster.old_disks import OLD_DISK, WIPED_DISK
+from cluster.trace import Event, Fault, Repaired, Restored, Stopped
 from harness.checkers.checker import Run
 from harness.checkers.disk_faults import is_disk_fault
 from harness.checkers.run.struck_faults import CRASHES
@@ -26,7 +26,9 @@ _FAULTS: Final = {
     "remove": "its removal",
     "disk-slow": "a slow disk",
     OLD_DISK: "an old disk",
+    WIPED_DISK: "a wiped disk",
 }
+_OF_OPERATORS: Final = {Repaired: "a repair", Restored: "a restore"}
 _NAMED_MAX: Final = 8
 
 
@@ -35,9 +37,13 @@ def _between(since_ns: int, until_ns: int, run: Run) -> list[Event]:
 
 
 def removed(since_ns: int, until_ns: int, run: Run) -> set[str]:
-    """Return the nodes that have left the cluster in this time, and lost their disks."""
-    faults = (one for one in _between(since_ns, until_ns, run) if isinstance(one, Fault))
-    return {one.node for one in faults if one.action == "remove"}
+    """Return the nodes that have lost their disks in this time, as by leaving the cluster."""
+    return {
+        one.node
+        for one in _between(since_ns, until_ns, run)
+        if isinstance(one, Restored)
+        or (isinstance(one, Fault) and one.action in ("remove", WIPED_DISK))
+    }
 
 
 def crashes_between(since_ns: int, until_ns: int, run: Run) -> dict[str, int]:
@@ -62,4 +68,4 @@ def _words(event: Event, node: str) -> str:
     if isinstance(event, Stopped) and event.node == node and event.cause in _STOPS:
         is_at_a_place = event.cause in CRASHES and event.message
         return f"{_STOPS[event.cause]} {event.message}" if is_at_a_place else _STOPS[event.cause]
-    return "a repair" if isinstance(event, Repaired) and event.node == node else ""
+    return _OF_OPERATORS.get(type(event), "") if event.node == node else ""

@@ -1,4 +1,5 @@
-"""Checks that a node which starts on an older copy of its disk does what its system declares.
+"""Checks that a node which starts on an older copy of its disk, or on a wiped one, does what its
+system declares.
 
 One that must catch up is judged like any other node, so it is only counted here.
 """
@@ -8,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
-from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK
+from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK, WIPED_DISK
 from cluster.trace import Fault, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.disk_faults import DISK_HEALED
@@ -17,30 +18,52 @@ from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Tick, Traits
 from harness.history.writes import may_have_written
 
-_RULE: Final = "rollback-is-refused"
-_HALTED: Final = "rollbacks halted the node"
-_TICKS: Final = {
-    MUST_REFUSE: (
-        Tick(
-            _HALTED,
-            "{rollbacks_refused} of {starts_on_old_disks}",
-            doubts=(
-                "only after it had acknowledged {writes_on_old_disks:write} on its old disk",
-                'it ended with "{endings_on_old_disks:*}"; set old_disk_message if that is right',
-            ),
-        ),
+
+class Disk(NamedTuple):
+    """A disk that a node should not have: how it is called, how it comes about, the `action` in the
+    trace, and the names of the `rule` and of the attribute with the `message` of a refusal.
+    """
+
+    adjective: str
+    fault: str
+    action: str
+    step: str
+    rule: str
+    message: str
+    in_full: str
+
+    def fact(self, what: str) -> str:
+        """Return the name of the fact that counts `what` on such disks."""
+        return f"{what}_on_{self.adjective}_disks"
+
+
+OLD: Final = Disk(
+    adjective="old",
+    fault="rollback",
+    action=OLD_DISK,
+    step="roll-back",
+    rule="rollback-is-refused",
+    message="old_disk_message",
+    in_full="an older copy of its disk",
+)
+WIPED: Final = Disk(
+    adjective="wiped",
+    fault="wipe",
+    action=WIPED_DISK,
+    step="wipe",
+    rule="wipe-is-refused",
+    message="wiped_disk_message",
+    in_full="a wiped disk",
+)
+_WITHOUT_A_DEMAND: Final = (
+    Tick("rollbacks halted the node (needs on_old_disk)", "{rollbacks_demanded}"),
+    Tick(
+        "a node ended on its old files",
+        "{endings_on_old_disks}",
+        is_optional=True,
+        doubts=("{endings_on_old_disks:time}: {endings_on_old_disks:*}",),
     ),
-    MUST_CATCH_UP: (Tick("nodes came back from an old disk", "{starts_on_old_disks:rollback}"),),
-    "": (
-        Tick(f"{_HALTED} (needs on_old_disk)", "{rollbacks_demanded}"),
-        Tick(
-            "a node ended on its old files",
-            "{endings_on_old_disks}",
-            is_optional=True,
-            doubts=("{endings_on_old_disks:time}: {endings_on_old_disks:*}",),
-        ),
-    ),
-}
+)
 _SECOND_NS: Final = 1_000_000_000
 _FAULT_SIGNALS: Final = {4: "SIGILL", 7: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV"}
 """No program ends so on purpose. An abort may be a refusal."""
@@ -49,65 +72,85 @@ _SIGNALLED: Final = 128
 
 
 class _Start(NamedTuple):
-    """The first start on an old disk, for how long that went on, and the node's own `ending`."""
+    """The first start on such a disk, for how long that went on, and the node's own `ending`."""
 
     started: Started
     duration_ns: int
     ending: Stopped | None
 
 
+def _ticks(disk: Disk, demand: str) -> tuple[Tick, ...]:
+    starts, writes, endings = map(disk.fact, ("starts", "writes", "endings"))
+    if demand == MUST_CATCH_UP:
+        article = "an" if disk is OLD else "a"
+        words = f"nodes came back from {article} {disk.adjective} disk"
+        return (Tick(words, f"{{{starts}:{disk.fault}}}"),)
+    halted = Tick(
+        f"{disk.fault}s halted the node",
+        f"{{{disk.fault}s_refused}} of {{{starts}}}",
+        doubts=(
+            f"only after it had acknowledged {{{writes}:write}} on its {disk.adjective} disk",
+            f'it ended with "{{{endings}:*}}"; set {disk.message} if that is right',
+        ),
+    )
+    return (halted,) if demand else _WITHOUT_A_DEMAND
+
+
 class Rollbacks:
-    """`demand` and `message` are `System.on_old_disk` and `System.old_disk_message`."""
+    """`demand` and `message` are `System.on_old_disk` and `System.old_disk_message`, or the same
+    for another `disk`.
+    """
 
-    name = "rollbacks"
-
-    def __init__(self, demand: str, message: str, limit_ns: int) -> None:
-        self._demand, self._message, self._limit_ns = demand, message, limit_ns
+    def __init__(self, demand: str, message: str, limit_ns: int, disk: Disk = OLD) -> None:
+        self._demand, self._message, self._limit_ns, self._disk = demand, message, limit_ns, disk
+        self.name = f"{disk.fault}s"
         self.traits = Traits(
             promise="nodes",
             judges_part=True,
             scope="the run",
             is_main=True,
             rests_on_data=demand == MUST_CATCH_UP,
-            ticks=_TICKS[demand],
+            ticks=_ticks(disk, demand),
         )
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its ticks."""
-        starts = [*_starts(run, OLD_DISK if self._demand else "disk-stale")]
-        facts: dict[str, Any] = {"starts_on_old_disks": len(starts)}
+        disk = self._disk
+        starts = [*_starts(run, disk.action if self._demand else "disk-stale")]
+        facts: dict[str, Any] = {disk.fact("starts"): len(starts)}
         if messages := [one.ending.message for one in starts if one.ending]:
-            facts["rollbacks_refused"] = len(messages)
-            facts["refusals_of_rollbacks"] = [*dict.fromkeys(messages)]
+            facts[f"{self.name}_refused"] = len(messages)
+            facts[f"refusals_of_{self.name}"] = [*dict.fromkeys(messages)]
         if messages and not self._message:
             endings = (_words(one.ending) for one in starts if one.ending)
-            facts["endings_on_old_disks"] = dict(Counter(endings))
+            facts[disk.fact("endings")] = dict(Counter(endings))
         if self._demand != MUST_REFUSE:
             return Verdict(valid=True, facts=facts)
-        facts["writes_on_old_disks"] = sum(_writes_after(one, run) for one in starts)
+        facts[disk.fact("writes")] = sum(_writes_after(one, run) for one in starts)
         evidence = [found for one in starts if (found := self._finding(one))]
         idle = [
-            f"{one.started.node} ran on its old disk for less than the recovery timeout, so it "
-            "might still have refused; use the step roll-back, which waits"
+            f"{one.started.node} ran on its {disk.adjective} disk for less than the recovery "
+            f"timeout, so it might still have refused; use the step {disk.step}, which waits"
             for one in starts
             if not one.ending
         ]
         return concluded(self.name, facts, evidence, idle="".join(idle[:1]))
 
     def _finding(self, start: _Start) -> dict[str, Any] | None:
-        node, ending = start.started.node, start.ending
+        node, ending, rule = start.started.node, start.ending, self._disk.rule
+        its_disk = f"its {self._disk.adjective} disk"
         if ending and not re.search(self._message, ending.message):
-            what = f"{node} ended on its old disk without {self._message!r}: {ending.message}"
-            return finding(self.name, _RULE, what, ending, message="it ends with other words")
+            what = f"{node} ended on {its_disk} without {self._message!r}: {ending.message}"
+            return finding(self.name, rule, what, ending, message="it ends with other words")
         if ending and not self._message and (signal := _fault_signal(ending)):
-            what = f"{node} must refuse its old disk, but crashed with {signal}: {_words(ending)}"
-            return finding(self.name, _RULE, what, ending, message="it crashes")
+            what = f"{node} must refuse {its_disk}, but crashed with {signal}: {_words(ending)}"
+            return finding(self.name, rule, what, ending, message="it crashes")
         if not ending and start.duration_ns >= self._limit_ns:
             what = (
-                f"{node} must refuse an older copy of its disk, but still ran "
+                f"{node} must refuse {self._disk.in_full}, but still ran "
                 f"{self._limit_ns / _SECOND_NS:.0f} s after its start on one"
             )
-            return finding(self.name, _RULE, what, start.started, message="it goes on")
+            return finding(self.name, rule, what, start.started, message="it goes on")
         return None
 
 

@@ -19,7 +19,9 @@ from harness.history.promised import is_call
 SURVIVED: Final = "synced writes survived"
 
 
-class _Loss(NamedTuple):
+class Loss(NamedTuple):
+    """A time at which these nodes have lost all that they had in memory."""
+
     at_ns: int
     nodes: set[str]
 
@@ -56,7 +58,7 @@ class SyncedWrites:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its tick."""
         off: set[str] = set()
-        losses: list[_Loss] = []
+        losses: list[Loss] = []
         for event in rare_events(run.trace):
             if isinstance(event, Started):
                 off.discard(event.node)
@@ -64,7 +66,7 @@ class SyncedWrites:
                 was_majority = is_majority(off, self._nodes)
                 off |= {event.node} & {*self._nodes}
                 if is_majority(off, self._nodes) and not was_majority:
-                    losses.append(_Loss(event.at_ns, set()))
+                    losses.append(Loss(event.at_ns, set()))
                 if is_majority(off, self._nodes):
                     losses[-1].nodes.update(off)
         writes = 0
@@ -72,7 +74,7 @@ class SyncedWrites:
             by_workload = defaultdict(list)
             for operation in filter(self._counts, run.history):
                 by_workload[workload_of(operation.f)].append(operation)
-            writes = sum(_read_back(events, losses) for events in by_workload.values())
+            writes = sum(read_back(events, losses) for events in by_workload.values())
         facts = {"writes_before_power_losses": writes, "power_losses_of_majorities": len(losses)}
         return Verdict(valid=True, facts=facts)
 
@@ -84,7 +86,7 @@ class SyncedWrites:
         return is_here and (self._counts_transfers or plain_name(event.f) != "transfer")
 
 
-def _read_back(events: Sequence[Operation], losses: Sequence[_Loss]) -> int:
+def read_back(events: Sequence[Operation], losses: Sequence[Loss]) -> int:
     """Count the writes that were acknowledged before a loss, and shown by a read begun after it.
 
     Only a node that has lost its power can show that: another may answer from its memory.

@@ -11,7 +11,7 @@ from collections import Counter
 from typing import Any
 
 from cluster.node_names import service_of
-from cluster.old_disks import OLD_DISK
+from cluster.old_disks import PROMISED_DISKS
 from cluster.trace import Fault, HitPoint, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.disk_faults import DISK_HEALED, ROW_CORRUPT, is_disk_fault, is_file_damage
@@ -64,7 +64,7 @@ class UnexpectedExits:
             if isinstance(event, Fault):
                 if is_disk_fault(event):
                     broken[node] = was_broken[node] = True
-                    rolled_back |= {node} if event.action == OLD_DISK else set()
+                    rolled_back |= {node} if event.action in PROMISED_DISKS else set()
                     damaged[node] = damaged.get(node, False) or is_file_damage(event)
                 elif event.action == DISK_HEALED:
                     broken[node] = damaged.get(node, False)

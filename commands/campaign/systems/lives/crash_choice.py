@@ -9,7 +9,7 @@ from commands.campaign.systems.lives.life import Life
 from commands.campaign.systems.lives.losses import ZEROS, Way, ways_for
 from commands.campaign.systems.lives.moments import Moment, moments_by_kind
 from commands.campaign.systems.lives.states import Crash, crash_at
-from harness.records.cluster_states import SECOND_LIFE
+from harness.records.cluster_states import SECOND_LIFE, UPGRADE_AFTER_CRASH
 
 
 class CrashChoice:
@@ -23,6 +23,12 @@ class CrashChoice:
             kind: [one for one in own if life.kill_time(one.node, one.last) is not None]
             for kind, own in self.kinds.items()
         }
+        self._stages_of_old_versions = {
+            stage.name
+            for stage in life.stages
+            if (next_version := life.version_after_crash(stage.begin_ns))
+            and next_version == life.version_after_crash(stage.end_ns)
+        }
         self._firsts: dict[str, Moment] = {}
 
     @property
@@ -33,17 +39,21 @@ class CrashChoice:
     def ways(self, kind: str) -> tuple[Way, ...]:
         """Return those in which `kind` can be tried."""
         zeros = self._life.scenario.zeros
-        return ways_for(kills=bool(self._kills[kind]), power=self._has_power, zeros=zeros)
+        kills, upgrades = bool(self._kills[kind]), bool(self._before_an_upgrade(kind))
+        return ways_for(kills=kills, power=self._has_power, zeros=zeros, upgrades=upgrades)
 
     def first(self, kind: str, way: Way) -> Crash:
         """Return the most promising crash.
 
         An early one has the least data, and the shortest reproducer. But a recovery can harm only
-        the files of earlier work, such as the last snapshot, so a second life begins late.
+        the files of earlier work, such as the last snapshot, so a second life begins late. So does
+        the next version, which should meet all that the old one may store.
         """
         moments = self._kills[kind] or self.kinds[kind]
         if way.name == SECOND_LIFE:
             moment = self._in_stage(moments, -1)
+        elif way.name == UPGRADE_AFTER_CRASH:
+            moment = self._in_stage(self._before_an_upgrade(kind), -1)
         else:
             moment = self._firsts.setdefault(kind, self._in_stage(moments, 0))
         return crash_at(self._life, moment, kind, way, 0 if way == ZEROS else self._number())
@@ -51,7 +61,13 @@ class CrashChoice:
     def any(self, kind: str, way: Way) -> Crash:
         """Return a crash at any moment of `kind`."""
         moments = (self._kills if way.loss == "kill" else self.kinds)[kind]
+        moments = self._before_an_upgrade(kind) if way.name == UPGRADE_AFTER_CRASH else moments
         return crash_at(self._life, self._draw.choice(moments), kind, way, self._number())
+
+    def _before_an_upgrade(self, kind: str) -> list[Moment]:
+        """Return the moments of stages that have begun and ended with one older version."""
+        stages = self._stages_of_old_versions
+        return [one for one in self._kills[kind] or self.kinds[kind] if one.stage in stages]
 
     def _in_stage(self, moments: Sequence[Moment], place: int) -> Moment:
         """Draw a moment of the stage that has this `place` among theirs."""

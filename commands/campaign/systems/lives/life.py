@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property
+from itertools import pairwise
 from typing import Final
 
 import msgspec
 
 from cluster.ledger import legible
-from cluster.trace import Event, Fault, Repaired, Started, Stopped
+from cluster.trace import Event, Fault, Repaired, Started, Stopped, VersionStarted
 from cluster.worlds.disks.crash_images.complete_times import (
     complete_times,
     latest_within,
@@ -28,13 +29,13 @@ from cluster.worlds.system.resumed_world import Membership
 from commands.campaign.judge.run_record import Seen
 from commands.campaign.project.keeping import Used
 from commands.campaign.systems.options import name_rule
-from harness.checkers.run.episode_facts import INSTALLED
+from harness.checkers.run.episode_facts import DOWNGRADED, INSTALLED, UPGRADED
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import Scenario
 from nemesis.episodes.course import STUCK
 from nemesis.episodes.life import CATCHING_UP, NEW_MEMBER, STAGE, UNDER_LOAD
 
-_EFFECTS: Final = ("maintenance ", "members removed", "writes without a node")
+_EFFECTS: Final = ("maintenance ", "members removed", "writes without a node", UPGRADED, DOWNGRADED)
 """The counts of an episode that show that it has done its job."""
 
 
@@ -75,6 +76,8 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     obstacle: str = ""
     rounds: list[Span] = []
     """See `Writeback`."""
+    versions_after_crashes: tuple[str, ...] = ()
+    """The versions of its system, if that has `System.upgrades_after_crash`."""
     used: Used = Used()
     causes: frozenset[Seen] = frozenset()
     """Those of the run itself."""
@@ -185,10 +188,21 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
             return "member"
         return "changing" if isinstance(self.last_event(node, time_ns), Started) else "out"
 
+    def version(self, node: str, time_ns: int) -> str:
+        """Return the one that `node` has started last; ``""`` if the system has only one."""
+        starts = (one for one in self.trace if isinstance(one, VersionStarted) and one.node == node)
+        return ["", *(one.version for one in starts if one.at_ns <= time_ns)][-1]
+
+    def version_after_crash(self, time_ns: int) -> str:
+        """Return the next version, if it must start on a crash at this time; else ``""``."""
+        running = {self.version(node, time_ns) for node in self.disks}
+        pairs = pairwise(self.versions_after_crashes)
+        return next((new for old, new in pairs if running == {old}), "")
+
     def has_rejoined(self, node: str, time_ns: int) -> bool:
         """See `Node.rejoined`."""
         faults = (one for one in self.trace if isinstance(one, Fault) and one.at_ns <= time_ns)
-        return any((fault.action, fault.node) == ("add", node) for fault in faults)
+        return any(one.node == node and one.action in ("add-learner", "add") for one in faults)
 
 
 def stages_in(history: Sequence[Operation], trace: Sequence[Event], cut_ns: int) -> list[Stage]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from harness.records.cluster_states import SECOND_LIFE, Loss
+from harness.records.cluster_states import SECOND_LIFE, UPGRADE_AFTER_CRASH, Loss
 from harness.scenario import StateAim
 
 _AT: Final = " at "
@@ -28,20 +28,25 @@ POWER_LOSS: Final = Way("power loss", "power loss", slower=3)
 PARTIAL_LOSS: Final = Way("partial loss", "partial loss", is_dear=True)
 ZEROS: Final = Way("loss with zeros", "partial loss", is_dear=True)
 FURTHER_LIFE: Final = Way(SECOND_LIFE, "kill", cost=3.0, is_dear=True)
-WAYS: Final = (KILL, POWER_LOSS, PARTIAL_LOSS, ZEROS, FURTHER_LIFE)
+NEXT_VERSION: Final = Way(UPGRADE_AFTER_CRASH, "kill", is_dear=True)
+WAYS: Final = (KILL, POWER_LOSS, PARTIAL_LOSS, ZEROS, FURTHER_LIFE, NEXT_VERSION)
 
 
-def ways_for(*, kills: bool, power: bool, zeros: bool = True) -> tuple[Way, ...]:
+def ways_for(
+    *, kills: bool, power: bool, zeros: bool = True, upgrades: bool = False
+) -> tuple[Way, ...]:
     """Return those for a system that may have these faults."""
     losses = (POWER_LOSS, PARTIAL_LOSS, *[ZEROS] * zeros) if power else ()
     plain = (*[KILL] * kills, *losses)
-    return (*plain, FURTHER_LIFE._replace(loss=plain[0].loss)) if plain else ()
+    further = (FURTHER_LIFE, *[NEXT_VERSION] * upgrades) if plain else ()
+    return (*plain, *(way._replace(loss=plain[0].loss) for way in further))
 
 
 def is_aimed_at(way: Way, aim: StateAim) -> bool:
     """Return whether a state of this `way` is like the one that has failed."""
-    if aim.second_life or way.name == SECOND_LIFE:
-        return aim.second_life and way.name == SECOND_LIFE
+    further = {SECOND_LIFE: aim.second_life, UPGRADE_AFTER_CRASH: aim.upgrade}
+    if any(further.values()) or way.name in further:
+        return further.get(way.name, False)
     return way.loss == aim.loss
 
 

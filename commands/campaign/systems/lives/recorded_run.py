@@ -82,6 +82,7 @@ def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes
         first_start_ns=observed.first_start_ns,
         obstacle=world.obstacle,
         rounds=[(first - began_ns, end - began_ns) for first, end in world.writeback.rounds],
+        versions_after_crashes=world.versions if world.system.upgrades_after_crash else (),
     )
 
 

@@ -29,7 +29,13 @@ from commands.campaign.systems.lives.life import Life, Log
 from commands.campaign.systems.lives.losses import FURTHER_LIFE, ZEROS, Way
 from commands.campaign.systems.lives.moments import Moment
 from harness.history.operation import NEMESIS, Operation
-from harness.records.cluster_states import SECOND_LIFE, AroundCrash, ClusterCrash, Loss
+from harness.records.cluster_states import (
+    SECOND_LIFE,
+    UPGRADE_AFTER_CRASH,
+    AroundCrash,
+    ClusterCrash,
+    Loss,
+)
 from harness.scenario import Scenario
 from workloads.resuming import cut_history
 
@@ -51,6 +57,7 @@ class Crash(NamedTuple):
     draw: int = 0
     zeros: bool = False
     second_life: bool = False
+    upgrade: str = ""
 
 
 class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,7 +76,7 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
             for node in nodes
         ]
         answers = sum(event.type == "ok" for event in self.history)
-        return hash((*parts, answers, self.crash.second_life))
+        return hash((*parts, *(node.version for node in nodes), answers, self.crash.second_life))
 
 
 class StateOrder(msgspec.Struct, frozen=True, eq=False):
@@ -107,7 +114,8 @@ def crash_at(life: Life, moment: Moment, kind: str, way: Way, draw: int = 0) -> 
         at_ns = life.kill_time(moment.node, moment.last)
     assert at_ns is not None
     crash = Crash(at_ns, moment.node, moment.stage, kind, way.loss, draw)
-    return crash._replace(zeros=way == ZEROS, second_life=way.name == SECOND_LIFE)
+    upgrade = life.version_after_crash(at_ns) if way.name == UPGRADE_AFTER_CRASH else ""
+    return crash._replace(zeros=way == ZEROS, second_life=way.name == SECOND_LIFE, upgrade=upgrade)
 
 
 def build_states(life: Life, crashes: Sequence[Crash]) -> list[ClusterState]:
@@ -134,6 +142,7 @@ def _state(
         kind=crash.kind,
         loss=crash.loss,
         second_life=crash.second_life,
+        upgrade=crash.upgrade,
         operations={node: _around(disk, images[node]) for node, disk in disks.items()},
     )
     trace = [event for event in life.trace if event.at_ns <= at_ns]
@@ -149,6 +158,7 @@ def _state(
             boot_id=life.boot_ids[node] if crash.loss == "kill" else "",
             membership=life.membership(node, at_ns),
             has_rejoined=life.has_rejoined(node, at_ns),
+            version=crash.upgrade or life.version(node, at_ns),
         ).without_given(setup.given.get(node, {}))
         for node, image in images.items()
     }

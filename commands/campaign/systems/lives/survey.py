@@ -23,6 +23,7 @@ from commands.campaign.systems.lives.life import Life
 from commands.campaign.systems.lives.losses import (
     FURTHER_LIFE,
     KILL,
+    NEXT_VERSION,
     PARTIAL_LOSS,
     POWER_LOSS,
     ZEROS,
@@ -48,7 +49,7 @@ class Survey:
 
     def __init__(self, *, power: bool, earlier: Ages | None = None) -> None:
         self._has_power = power
-        self._ways = ways_for(kills=True, power=power)
+        self._ways = ways_for(kills=True, power=power, upgrades=True)
         self._earlier = earlier or {}
         self.covered: set[str] = set()
         self.newest: list[str] = []
@@ -162,6 +163,7 @@ class Survey:
             }
 
         cheap = (KILL, POWER_LOSS)
+        has_upgrades = any(way == NEXT_VERSION.name for way, _, _ in goals)
         losses = Counter(way_and_kind(goal)[0] for one in ended for goal in one.goals[:1])
         outcomes = Counter(one.outcome for one in ended)
         accepted = sum(bool(one.accepted_causes) and one.outcome != "failed" for one in ended)
@@ -172,6 +174,7 @@ class Survey:
             kinds_tried_earlier=len(tried(*cheap) - tried(*cheap, tonight=True)),
             kinds_with_partial_loss=len(tried(PARTIAL_LOSS, ZEROS)) if self._has_power else None,
             kinds_with_second_life=len(tried(FURTHER_LIFE)),
+            kinds_with_upgrade=len(tried(NEXT_VERSION)) if has_upgrades else None,
             states=len(ended),
             power_losses=sum(losses[way.name] for way in self._ways if way.loss != "kill"),
             losses=dict(losses),
@@ -266,7 +269,7 @@ def _aimed_at(life: Life, crash: ClusterCrash) -> Scenario:
         return scenario
     effects = next(stage.effects for stage in life.stages if stage.name == crash.stage)
     aim = StateAim(stage=crash.stage, kind=crash.kind, loss=crash.loss, effects=effects)
-    aim = replace(aim, second_life=crash.second_life)
+    aim = replace(aim, second_life=crash.second_life, upgrade=bool(crash.upgrade))
     names = [fault.value.get(STAGE) for fault in scenario.faults]
     faults = scenario.faults[: 1 + max(names.index(crash.stage), names.index(CRASH_OF_ALL))]
     return replace(scenario, faults=faults, drawn=replace(scenario.drawn, states=aim))

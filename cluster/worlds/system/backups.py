@@ -1,0 +1,137 @@
+"""Saves a backup of a system and restores it into wiped nodes, by the system's own hooks.
+
+Each node gets a copy of the backup in its own folder, since its commands may see no other.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+from abc import abstractmethod
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+
+from cluster.node_names import OWN
+from cluster.trace import Restored
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.file_tree import files_below
+from cluster.worlds.system.hooks import hook_timeout_s, start_timeout_s, try_hook
+from cluster.worlds.system.node import NodeSlot
+from cluster.worlds.system.preparation import prepare
+from cluster.worlds.system.recovery import Recovery
+
+_AGAIN_S = 0.5
+
+
+class Backups(Recovery):
+    """The part of `cluster.worlds.system.world.SystemWorld` that has the capability ``backups``."""
+
+    async def save_backup(self, node: str, limit_ns: int) -> str:
+        """Try to save a backup at `node` for `limit_ns`; return what went wrong, or ``""``."""
+        slot, path = self._slots[node], _path(self._slots[node])
+
+        async def save() -> str:
+            await asyncio.to_thread(_clear, path)
+            return await self._try("save_backup", slot)
+
+        if error := await self._until_it_works(save, limit_ns / 1e9):
+            return error
+        if not await asyncio.to_thread(_has_bytes, path):
+            return (
+                f"save_backup has left an empty backup at {node}; "
+                "it must write to the path that it gets, which is {backup} in TOML"
+            )
+        return ""
+
+    async def restore_backup(self, saved_at: str, applied_ns: int) -> None:
+        """Wipe the system's own nodes, which were just killed, and give them the backup of
+        `saved_at`. They may still have to be started. Raises WorldFailed.
+        """
+        slots, began_ns = self._slots_of(OWN), self.now_ns()
+        for slot in slots:
+            await self._empty_disk(slot.node.name)
+            slot.node.rejoined = False
+            if slot.node.name != saved_at:
+                await asyncio.to_thread(_copy, _path(self._slots[saved_at]), _path(slot))
+        if self.system.restores_online:
+            await self._start_as_new()
+            error = await self._until_it_works(self._restore_online, start_timeout_s(self.system))
+        else:
+            error = await self._restore_offline()
+        if error:
+            raise WorldFailed(f"{error}; see whether that works by hand, with {_shown(saved_at)}")
+        for slot in slots:
+            restored = Restored(
+                node=slot.node.name,
+                incarnation=len(slot.incarnations),
+                began_ns=began_ns,
+                saved_at=saved_at,
+                applied_ns=applied_ns,
+            )
+            self._record(restored)
+
+    @abstractmethod
+    async def _start_as_new(self) -> None:
+        """Prepare, start and set up the wiped nodes, which only the whole world can do."""
+
+    async def _restore_online(self) -> str:
+        leaders = await self._leaderships[OWN].leaders()
+        slot = self._slots[leaders[0]] if leaders else self._slots_of(OWN)[0]
+        return await self._try("restore_backup", slot)
+
+    async def _restore_offline(self) -> str:
+        """There is no second try: it would meet the files of the first."""
+        for slot in self._slots_of(OWN):
+            await prepare(self.system, slot, self._thread)
+            if error := await self._try("restore_backup", slot):
+                return error
+            await slot.host.settle()  # an operator is slower than the kernel's writeback
+        return ""
+
+    async def _try(self, name: str, slot: NodeSlot) -> str:
+        hook, limit_s = getattr(self.system, name), hook_timeout_s(self.system)
+        error = await try_hook(self.system, name, hook, slot.node, _path(slot), limit_s=limit_s)
+        return error and f"{name} fails at {slot.node.name}: {error}"
+
+    async def _until_it_works(self, attempt: Callable[[], Awaitable[str]], limit_s: float) -> str:
+        end_ns = self.now_ns() + limit_s * 1e9
+        while (error := await attempt()) and self.now_ns() < end_ns:  # noqa: ASYNC110 - no event tells
+            await asyncio.sleep(_AGAIN_S)
+        return error
+
+
+_IN_FOLDER = Path("kept", "last-backup", "backup")
+"""A run that passes removes this with the disks."""
+
+
+def _path(slot: NodeSlot) -> Path:
+    return slot.host.folder / _IN_FOLDER
+
+
+def _shown(node: str) -> str:
+    return f"{Path('nodes', node, _IN_FOLDER)} of this run"
+
+
+def _clear(path: Path) -> None:
+    """Leave an empty folder around `path`, into which the user of the node can write."""
+    shutil.rmtree(path.parent, ignore_errors=True)
+    path.parent.mkdir(parents=True)
+    path.parent.parent.chmod(0o755)
+    path.parent.chmod(0o777)
+
+
+def _has_bytes(path: Path) -> bool:
+    if path.is_dir():
+        return any(status.st_size for _, status in files_below(path))
+    return path.exists() and path.stat().st_size > 0
+
+
+def _copy(source: Path, target: Path) -> None:
+    """A tool may have made its backup readable only to its owner."""
+    _clear(target)
+    shutil.copytree(source.parent, target.parent, symlinks=True, dirs_exist_ok=True)
+    owner = source.stat()
+    if target.stat().st_uid != owner.st_uid:
+        for one in (target, *target.rglob("*")):
+            os.chown(one, owner.st_uid, owner.st_gid, follow_symlinks=False)

@@ -1,0 +1,28 @@
+"""Whether the run of a system can have the restore of a backup."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.systems.services import stores_of
+from cluster.systems.shipped import Shipped
+from cluster.systems.system import System, has_backups
+from harness.scenario import Scenario, workloads_in
+from workloads.on_systems import ON_SYSTEMS
+
+RESTORABLE: Final = tuple(name for name in ON_SYSTEMS if name != "jobs")
+"""The workloads whose checkers know what a restore may take back."""
+
+
+def why_no_restore(scenario: Scenario, system: System) -> str:
+    """Return what is missing, or ``""``."""
+    lacking = system.lacks_for_backups(scenario.world) if isinstance(system, Shipped) else ""
+    others = [name for name in workloads_in(scenario.workload) if name not in RESTORABLE]
+    obstacles = {
+        "the methods save_backup and restore_backup": not has_backups(type(system)),
+        lacking: bool(lacking),
+        "another world than ssh": scenario.world == "ssh",
+        "a system with one store": len(stores_of(system)) > 1,
+        f"other workloads than {', '.join(others)}": bool(others),
+    }
+    return next((f"that needs {words}" for words, holds in obstacles.items() if holds), "")

@@ -1,0 +1,136 @@
+"""Judges a run in which backups were restored, and counts the restores that prove something."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from cluster.trace import Restored, Stopped
+from harness.checkers.checker import Checker, Run, Verdict, check_safely
+from harness.checkers.run.synced_writes import Loss, read_back
+from harness.checkers.trace_views import rare_events
+from harness.checkers.traits import Tick, Traits, traits_of
+from harness.history.joint import workload_of
+from harness.history.operation import NEMESIS
+from harness.history.restored import taken_back
+from harness.history.writes import is_acknowledged_write
+
+RESTORED: Final = "backups restored"
+_SECOND_NS: Final = 1_000_000_000
+
+
+def _restores(run: Run) -> list[Restored]:
+    """Return one event for each restore; the trace has one for each node."""
+    events = (one for one in rare_events(run.trace) if isinstance(one, Restored))
+    return [*{one.began_ns: one for one in events}.values()]
+
+
+def across_restores(checker: Checker) -> Checker:
+    """Return `checker` for a run with restores, which take back only what clients have seen."""
+    traits = traits_of(checker)
+    is_of_data = traits.promise == "data" and traits.after_restore != "goes on"
+    return _AcrossRestores(checker) if is_of_data else checker
+
+
+class _AcrossRestores:
+    """Judges the time until each restore as a run that was cut off there, and then the whole run
+    without what the restores may have taken back.
+    """
+
+    def __init__(self, checker: Checker) -> None:
+        self.name, self.traits = checker.name, traits_of(checker)
+        self._checker = checker
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`."""
+        last: Restored | None = None
+        for restore in _restores(run):
+            if self.traits.judges_part:
+                before = [one for one in run.history if one.time_ns <= restore.began_ns]
+                verdict = self._judged(replace(run, history=before, is_cut_off=True), last)
+                if verdict.valid is False:
+                    return verdict
+            since_ns = -1 if self.traits.after_restore == "begins anew" else restore.applied_ns
+            run = replace(run, history=taken_back(run.history, since_ns, restore.at_ns))
+            last = restore
+        return self._judged(run, last)
+
+    def _judged(self, run: Run, after: Restored | None) -> Verdict:
+        verdict = check_safely(self._checker, run)
+        if after is None or verdict.valid is not False:
+            return verdict
+        return replace(verdict, evidence=[_after(after, found) for found in verdict.evidence])
+
+
+def _after(restore: Restored, found: dict[str, Any]) -> dict[str, Any]:
+    words = (
+        f"at {restore.at_ns / _SECOND_NS:.1f} s all nodes got a backup of {restore.saved_at}, "
+        f"which had applied the writes until {restore.applied_ns / _SECOND_NS:.1f} s"
+    )
+    return found | {"circumstances": "; ".join(filter(None, [words, found.get("circumstances")]))}
+
+
+class Restores:
+    """Counts the restores after which writes of the backup were read, new ones were taken, and all
+    `nodes` have restarted. Always valid: the other checkers find what is wrong.
+    """
+
+    name = "restores"
+    traits = Traits(
+        promise="none",
+        scope="the run",
+        is_main=True,
+        rests_on_data=True,
+        ticks=(
+            Tick(
+                RESTORED,
+                "{restores_proven:restore}; {writes_in_backups:write} read back",
+                needs=(
+                    ("restores_of_unknown_data", "local_state, or a backup at the leader"),
+                    ("restores_without_restart", "writes and a restart of all after it"),
+                ),
+            ),
+        ),
+    )
+
+    def __init__(self, nodes: Sequence[str]) -> None:
+        self._nodes = nodes
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; the facts of its tick."""
+        facts = Counter(restores_proven=0, writes_in_backups=0)
+        for restore, own in _each_with_its_run(_restores(run), run):
+            if not restore.applied_ns:
+                facts["restores_of_unknown_data"] += 1
+            elif not self._has_lived_on(restore, own):
+                facts["restores_without_restart"] += 1
+            elif writes := self._read_back(restore, own):
+                facts.update(restores_proven=1, writes_in_backups=writes)
+        return Verdict(valid=True, facts=dict(facts))
+
+    def _has_lived_on(self, restore: Restored, run: Run) -> bool:
+        """Return whether each node has stopped between two later writes."""
+        later = (one for one in run.history if one.time_ns > restore.at_ns)
+        writes_ns = [one.time_ns for one in later if is_acknowledged_write(one)]
+        stops = (one for one in run.trace if isinstance(one, Stopped) and writes_ns)
+        return {*self._nodes} <= {
+            one.node for one in stops if writes_ns[0] < one.at_ns < writes_ns[-1]
+        }
+
+    def _read_back(self, restore: Restored, run: Run) -> int:
+        by_workload = defaultdict(list)
+        for one in taken_back(run.history, restore.applied_ns, restore.at_ns):
+            if one.process != NEMESIS and one.type in ("invoke", "ok"):
+                by_workload[workload_of(one.f)].append(one)
+        loss = Loss(restore.at_ns, {*self._nodes})
+        return sum(read_back(events, [loss]) for events in by_workload.values())
+
+
+def _each_with_its_run(restores: Sequence[Restored], run: Run) -> Iterator[tuple[Restored, Run]]:
+    """Yield each restore with the run until the next one."""
+    for restore, following in zip(restores, [*restores[1:], None], strict=False):
+        end_ns = following.began_ns if following else float("inf")
+        history = [one for one in run.history if one.time_ns <= end_ns]
+        trace = [one for one in rare_events(run.trace) if one.at_ns <= end_ns]
+        yield restore, replace(run, history=history, trace=trace)

@@ -1,0 +1,156 @@
+"""The steps of the faults on the list that an operator's work brings: maintenance, changes of
+members, wiped disks, backups and upgrades. Pure.
+
+A store may note such work in memory alone, or apply it again at the next start. Any later write
+would hide that, so the work is followed by *silence* and a restart.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from harness.list_entries import MaintenancePlace
+from nemesis.episodes.entry_steps import (
+    IDLE_MS,
+    MISSED_OPERATIONS,
+    EntryAuthor,
+    maintenance_steps,
+)
+from nemesis.episodes.program_schedule import LINK_DELAY_MS, SYNC_DELAY_MS, upgrade_steps
+from nemesis.episodes.schedule import Steps
+from nemesis.episodes.steps import RESTORE_BACKUP
+
+SLOW_SYNC_MS, SLOW_JOIN_MS = 200, 12_000
+"""A joiner with such a disk spends seconds on the log, and its timers meet each stage of that. The
+disk is healed in the end, since a store that syncs each entry would need minutes.
+"""
+_MISSING_MS: Final = 4000
+_SILENCE: Final = ("hold-clients", f"sleep {IDLE_MS}")
+_WRITES_AND_RESTART_OF_ALL: Final = ("await-writes 20", "await-work", "kill all", "await-work")
+
+
+def silence_after_maintenance(author: EntryAuthor) -> Steps:
+    """The operation is the last entry of the log when one node restarts."""
+    place = author.entry.place
+    assert isinstance(place, MaintenancePlace)
+    steps = ["await-writes 5", *_SILENCE, *maintenance_steps("all", [place.name])]
+    role = author.pick("follower", "leader") if author.is_repeat else "follower"
+    return [*steps, f"sleep {IDLE_MS}", *author.restarts(role), *_WRITES_AND_RESTART_OF_ALL]
+
+
+def silence_after_new_members(author: EntryAuthor) -> Steps:
+    """The same for the removal of a member, and then for its return."""
+    node, other = author.victim, _another(author)
+    removal = [*_SILENCE, f"remove {node}", f"sleep {IDLE_MS}", *author.restarts(other)]
+    addition = [*_SILENCE, f"restore {node}", f"await-ready {node}", f"sleep {IDLE_MS}"]
+    steps = [*removal, "await-writes 5", *addition, *author.restarts(other)]
+    return [*steps, *_WRITES_AND_RESTART_OF_ALL]
+
+
+def slow_joiner(author: EntryAuthor) -> Steps:
+    """The node has much to catch up on, from before its removal and from after it."""
+    node, burst = author.victim, f"burst {MISSED_OPERATIONS} {_MISSING_MS}"
+    steps = [burst, *_removal(author), burst, "hold-writes", f"restore {node}"]
+    steps += [f"slow-disk {node} {SLOW_SYNC_MS}", f"await-ready {node} {SLOW_JOIN_MS}"]
+    return [*steps, *_back_in_the_cluster(author)]
+
+
+def election_in_a_join(author: EntryAuthor) -> Steps:
+    """The leader is lost while it adds the node, and in a second join while that catches up."""
+    node, lost = author.victim, [f"{_crash(author)} leader", "restore latest"]
+    while_added = [f"slow-motion {LINK_DELAY_MS}", f"restore {node}", f"sleep {LINK_DELAY_MS}"]
+    steps = [*_removal(author), *while_added, *lost, "await-calm"]
+    return [*steps, *_into_a_join(author), *lost, *_back_in_the_cluster(author)]
+
+
+def kill_of_a_joiner(author: EntryAuthor) -> Steps:
+    """The node crashes again and again before it has caught up."""
+    node = author.victim
+    again = [f"restore {node}", f"slow-disk {node} {SYNC_DELAY_MS}"]
+    steps = _into_a_join(author)
+    for _ in range(2):
+        steps += [f"{_crash(author)} {node}", *again, _moment_of_a_join(author)]
+    return [*steps, f"{_crash(author)} {node}", *_back_in_the_cluster(author)]
+
+
+def removal_in_a_failover(author: EntryAuthor) -> Steps:
+    """A member is removed during an election, and then a leader that is cut off or dead."""
+    steps = [f"{_crash(author)} leader", "restore latest", *_removal(author), "await-calm"]
+    steps += [f"{author.verb('cut') or 'kill'} leader", "remove latest", "await-writes 5"]
+    return [*steps, "await-calm", *_WRITES_AND_RESTART_OF_ALL]
+
+
+def life_of_a_new_member(author: EntryAuthor) -> Steps:
+    """A node that has joined leads, restarts, and is removed again. So is one of the first members,
+    while it leads.
+    """
+    node = author.victim
+    leading = author.made_leader(node)
+    steps = [*_removal(author), "await-calm", *leading, f"{_crash(author)} {node}", "await-calm"]
+    steps += [*leading, f"remove {_another(author)}", "await-writes 5", "await-calm"]
+    return [*steps, *_removal(author), "await-calm", *_WRITES_AND_RESTART_OF_ALL]
+
+
+def wipe(author: EntryAuthor) -> Steps:
+    """Even correct Raft may lose a write that the wiped node has helped to commit, unless the
+    others have it too.
+    """
+    steps = ["await-writes 20", "await-agreement", f"wipe {author.victim}"]
+    return [*steps, *author.made_leader("touched"), *_WRITES_AND_RESTART_OF_ALL]
+
+
+def restore(author: EntryAuthor) -> Steps:
+    """Writes lie on both sides of the maintenance, so the backup needs snapshot and log. Clients
+    read the restored data before they overwrite it.
+    """
+    steps = ["await-writes 20", *maintenance_steps("all", author.scope.maintenance)]
+    steps += ["await-writes 20", f"save-backup {author.victim}", "await-writes 5"]
+    return [*steps, RESTORE_BACKUP, "await-reads 10", *_WRITES_AND_RESTART_OF_ALL]
+
+
+def upgrade(author: EntryAuthor) -> Steps:
+    """Only the new version may read what the old one has stored wrongly in its life."""
+    scope, steps = author.scope, ["await-writes 20"]
+    if author.entry.target.is_cluster and scope.fails_over and "cut" in scope.verbs:
+        steps += [*author.needing_snapshot(), "await-calm"]
+    if "remove" in scope.verbs and scope.starts_in_parts:
+        for node in (author.victim, _another(author)):
+            steps += [f"remove {node}", *author.failover(), "await-writes 5", "await-calm"]
+    steps += [*maintenance_steps("all", scope.maintenance), "await-writes 20"]
+    return [*steps, *upgrade_steps(scope), *_WRITES_AND_RESTART_OF_ALL]
+
+
+def downgrade(author: EntryAuthor) -> Steps:
+    """The new version writes a log and a snapshot before the old one comes back."""
+    scope = author.scope
+    steps = [*upgrade_steps(scope), *maintenance_steps("all", scope.maintenance), "await-writes 20"]
+    return [*steps, *["downgrade all"] * scope.upgrades, *_WRITES_AND_RESTART_OF_ALL]
+
+
+def _another(author: EntryAuthor) -> str:
+    return next(node for node in author.scope.nodes if node != author.victim)
+
+
+def _crash(author: EntryAuthor) -> str:
+    return author.stop() if author.is_repeat else "kill"
+
+
+def _removal(author: EntryAuthor) -> Steps:
+    return [f"remove {author.victim}", *author.failover(), "await-writes 5"]
+
+
+def _moment_of_a_join(author: EntryAuthor) -> str:
+    """Nothing tells how far a joiner has come. With a slow disk, that takes about a second."""
+    return f"sleep {author.pick(100, 300, 500, 700, 1000)}"
+
+
+def _into_a_join(author: EntryAuthor) -> Steps:
+    node = author.victim
+    steps = [*_removal(author), f"burst {MISSED_OPERATIONS // 4}", f"restore {node}"]
+    slow = f"slow-disk {node} {SYNC_DELAY_MS}"
+    return [*steps, slow, f"await-start {node}", _moment_of_a_join(author)]
+
+
+def _back_in_the_cluster(author: EntryAuthor) -> Steps:
+    """What is wrong with the new member shows when it leads, or after a restart."""
+    return ["await-calm", *author.made_leader(author.victim), *_WRITES_AND_RESTART_OF_ALL[2:]]

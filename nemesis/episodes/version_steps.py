@@ -1,0 +1,55 @@
+"""The steps of episodes that give nodes another version of their program."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, cast
+
+from cluster.worlds.world import Versions
+from harness.checkers.run.episode_facts import DOWNGRADED, UPGRADED
+from nemesis.episodes.course import Course
+from nemesis.episodes.faults import Faults
+from nemesis.upgrade import next_version
+
+WRITES: Final = 5
+"""So many writes go through each mix of versions."""
+
+
+class VersionSteps:
+    """Has the verbs ``upgrade`` and ``downgrade``. As in an operator's rolling upgrade, each node
+    stops cleanly, and serves again before the next one does.
+    """
+
+    def __init__(
+        self,
+        faults: Faults,
+        course: Course,
+        await_ready: Callable[[list[str]], Awaitable[None]],
+        await_writes: Callable[[int], Awaitable[bool]],
+    ) -> None:
+        self._faults, self._course = faults, course
+        self._await_ready, self._await_writes = await_ready, await_writes
+
+    async def upgrade(self, nodes: Sequence[str]) -> None:
+        """Give the nodes the next version."""
+        await self._roll(nodes, 1, UPGRADED)
+
+    async def downgrade(self, nodes: Sequence[str]) -> None:
+        """Give the nodes the version before."""
+        await self._roll(nodes, -1, DOWNGRADED)
+
+    async def _roll(self, nodes: Sequence[str], step: int, counted: str) -> None:
+        world = cast("Versions", self._faults.world)
+        wanted = {one: next_version(world.versions, world.version_of(one), step) for one in nodes}
+        changing = [node for node in nodes if wanted[node] != world.version_of(node)]
+        if not changing:
+            self._course.step.cannot_work("there is no further version for its nodes")
+        for node in changing:
+            await self._faults.stop([node])
+            world.set_version(node, wanted[node])
+            await self._faults.restore([node])
+            self._course.saw(f"{node} runs {wanted[node]}", counted)
+            await self._await_ready([node])
+            if self._course.is_stuck():
+                return
+            await self._await_writes(WRITES)
