@@ -1,4 +1,4 @@
-"""Published bugs of released databases, searched with nothing but the name of the system.
+"""Published bugs of released databases, searched with nothing but a description of the system.
 
     python benchmarks/published_bugs.py --programs DIR [--only etcd-3.5.1] [--searches 3]
         [--bugs 11613,10219] [--budget 300] [--controls] [-- OPTIONS]
@@ -77,6 +77,15 @@ SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
     "etcd #14685": lambda run: run.is_ahead and "defragment" in run.faults,
     "etcd #10219": lambda run: bool(re.search(r"state\.commit \d+ is out of range", run.words)),
     "etcd #11613": lambda run: run.left_a_defragmentation and run.has_other_data,
+    "etcd #11651": lambda run: (
+        run.has_other_data and "grant" in run.faults and not run.left_a_defragmentation
+    ),
+    "Vault #31732": lambda run: (
+        "rejoin" in run.checkers and '"remove ' in run.faults and "removed" in run.words
+    ),
+    "Nomad #16640": lambda run: (
+        "backups restored" in run.faults and bool(re.search("decrypt|key.* not found", run.words))
+    ),
     "etcd #17780": lambda run: (
         "compact" in run.faults
         and not run.lost_a_write
@@ -96,19 +105,26 @@ SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
     "NATS #7549": lambda run: run.lost_a_write and "damage" in run.faults,
 }
 
+WITH_LOGINS, NOMAD = "benchmarks/real_stores/etcd_logins.py", "benchmarks/real_stores/nomad.py"
+
 RELEASES = {
     "etcd-3.4.3": ("etcd", ["etcd #14370", "etcd #11613"]),
     "etcd-3.4.7": ("etcd", ["etcd #10219"]),
+    "etcd-3.4.7 with logins": (WITH_LOGINS, ["etcd #11651"]),
+    "vault-1.21.2": ("examples/systems/vault.py", ["Vault #31732"]),
+    "nomad-1.7.7": (NOMAD, ["Nomad #16640"]),
     "etcd-3.5.1": ("etcd", ["etcd #13766", "etcd #14685"]),
     "etcd-3.4.23": ("etcd", ["etcd #17780", "etcd #18089"]),
     "postgresql-12.3": ("postgresql", ["PostgreSQL G2-item"]),
     "pysyncobj-0.3.14": ("pysyncobj", ["PySyncObj #201"]),
     "nats-2.12.1": ("nats --nemesis all", ["NATS #7549"]),
 }
-"""Release -> the words after --system, and its bugs."""
+"""The folder of a release, and perhaps further words -> the words after --system, and its bugs."""
 
 CONTROLS = {
     "etcd-3.4.9": ("etcd", ["etcd #10219", "etcd #11613"]),
+    "etcd-3.4.9 with logins": (WITH_LOGINS, ["etcd #11651"]),
+    "nomad-1.9.7": (NOMAD, ["Nomad #16640"]),
     "etcd-3.4.23": ("etcd", ["etcd #14370", "etcd #13766", "etcd #14685"]),
     "postgresql-13.2": ("postgresql", ["PostgreSQL G2-item"]),
     "pysyncobj-0.3.17": ("pysyncobj", ["PySyncObj #201"]),
@@ -146,7 +162,7 @@ def search(
         *(sys.executable, "-P", "-m", "commands.cli"),
         "search",
         "--system",
-        *system.split(),
+        *(str(ROOT / word) if word.endswith(".py") else word for word in system.split()),
         "--keep-going",
         "--quiet",
     ]
@@ -183,13 +199,17 @@ def main() -> None:
     parser.add_argument("options", nargs="*", help="more options of the search")
     given = parser.parse_args()
     for name, (system, known) in (CONTROLS if given.controls else RELEASES).items():
-        release = given.programs.absolute() / name
+        release = given.programs.absolute() / name.split()[0]
         bugs = [bug for bug in known if bug.endswith(tuple(given.bugs.split(",")))]
-        if not bugs or not release.is_dir() or name not in (given.only or name).split(","):
+        if (
+            not bugs
+            or not release.is_dir()
+            or (given.only and release.name not in given.only.split(","))
+        ):
             continue
         outcomes: Counter[tuple[str, bool]] = Counter()
         for _ in range(given.searches):
-            store = given.store / f"{name}-{time.time():.0f}"
+            store = given.store / f"{release.name}-{time.time():.0f}"
             found = search(release, system, bugs, store, ["--budget", given.budget, *given.options])
             for bug in bugs:
                 print(f"{bug:20} {name:18} {found.get(bug, 'not shown')}", flush=True)

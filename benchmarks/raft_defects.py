@@ -1,14 +1,15 @@
 """How many defects of a small Raft store the default search finds in three minutes each.
 
-    python benchmarks/raft_defects.py [--only known,further,real,DEFECT,none] [-- MORE OPTIONS]
+    python benchmarks/raft_defects.py [--only GROUP,DEFECT,none] [-- MORE OPTIONS]
     python benchmarks/raft_defects.py --aimed [--only DEFECT]
     python benchmarks/raft_defects.py --habit All [--only DEFECT,none]
 
 The store is examples/raft_store, and each defect is a subclass in raft_store/. The group ``known``
 was known while the search was built. The group ``further`` is retold from public reports, and its
 score is blind only as long as nobody tunes the search with it. Each defect gets one search in the
-world local, in which no fault is named. It has one job, except in the group ``real``: four
-crash-replay bugs of real stores, which get the default search.
+world local, in which no fault is named. It has one job, except in two groups that get the default
+search: ``real`` has four crash-replay bugs of real stores, and ``operator`` eight reports that need
+an operator's work. Those were chosen without knowledge of the faults, and get ``--budget 5m``.
 
 `scoring.py` has the rule for the score. After an interruption the same command goes on. The store
 without a defect, ``none``, is searched last, once in each way in which the chosen defects were; the
@@ -38,9 +39,9 @@ EXAMPLE = ROOT / "examples" / "raft_store"
 SOURCE = ROOT / "benchmarks" / "raft_store"
 GROUPS = {
     group: tomllib.loads((SOURCE / f"{group}.toml").read_text())
-    for group in ("known", "further", "real")
+    for group in ("known", "further", "real", "operator")
 }
-DEFECTS = GROUPS["known"] | GROUPS["further"] | GROUPS["real"]
+DEFECTS = {name: defect for group in GROUPS.values() for name, defect in group.items()}
 WITH_HABITS = ROOT / "tests" / "support" / "habits" / "system.py"
 VERDICTS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 
@@ -56,7 +57,7 @@ def subject(defect: dict[str, Any]) -> tuple[object, ...]:
 
 def search_words(tested: tuple[object, ...], name: str) -> list[object]:
     """Return the words of the search of a `subject` with this defect."""
-    jobs = [] if name in GROUPS["real"] else ["--jobs", 1]
+    jobs = [] if name in GROUPS["real"] | GROUPS["operator"] else ["--jobs", 1]
     return [*tested, *jobs, "-o", f"defect={name}"]
 
 

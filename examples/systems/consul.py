@@ -134,6 +134,8 @@ class Consul(System):
         settings = {
             "server": True,
             "node_name": node.name,
+            # A wiped server would draw a new id, and find its name reserved for the old one.
+            "node_id": f"00000000-0000-0000-0000-{node.number:012}",
             "data_dir": str(node.data),
             "bootstrap_expect": 0 if node.rejoined else len(node.nodes),
             "bind_addr": node.address,
