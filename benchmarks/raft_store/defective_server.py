@@ -23,7 +23,7 @@ def server_with(defect: str) -> type[Server]:
     if defect == "none":
         return Server
     name = defect.title().replace("_", "")
-    for module in ("known_defects", "further_defects", "real_defects"):
+    for module in ("known_defects", "further_defects", "real_defects", "operator_defects"):
         if found := getattr(import_module(module), name, None):
             is_server = issubclass(found, Server)
             return found if is_server else type(name, (Server,), {"machine_class": found})
