@@ -159,10 +159,9 @@ class Service(ABC):
     def __init_subclass__(cls, **more: Any) -> None:
         """Let an optional method that is None be that of a service which never had it."""
         super().__init_subclass__(**more)
-        for base in cls.__mro__[1:]:
-            if base.__module__ != __name__:
-                continue
-            for name in vars(base).keys() - {"command", "client"}:
+        ours = [base for base in cls.__mro__[1:] if base.__module__ == __name__]
+        for base in ours:
+            for name in vars(base).keys() - ours[0].__abstractmethods__:
                 usual = getattr(base, name, None)
                 if isfunction(usual) and getattr(cls, name) is None:
                     setattr(cls, name, usual)

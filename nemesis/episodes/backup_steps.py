@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple, Protocol, cast
 
@@ -65,11 +64,8 @@ class BackupSteps:
         if self._course.is_stuck():
             return
         await self._faults.release()
-        load = asyncio.ensure_future(self._work.hurry(BESIDE_THE_BACKUP))
-        try:
-            error = await world.save_backup(node, world.failover_ns)
-        finally:
-            load.cancel()
+        world.spawn(self._work.hurry(BESIDE_THE_BACKUP))
+        error = await world.save_backup(node, world.failover_ns)
         if not error:
             self._backup = backup
             self._course.saw(f"{node} has saved a backup")

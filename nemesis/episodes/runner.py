@@ -20,15 +20,14 @@ from cluster.worlds.world import (
     DiskFaults,
     FileDamage,
     FileFaults,
-    MemberChanges,
     Programs,
     World,
 )
 from harness.checkers.run.episode_facts import ENTRY, OVERDUE, PLACES
-from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from nemesis.episodes.backup_steps import BackupSteps
+from nemesis.episodes.calm_waits import CalmWaits
 from nemesis.episodes.child_steps import ChildSteps
 from nemesis.episodes.course import Course
 from nemesis.episodes.crash_points import LOG, REJOIN, START
@@ -39,9 +38,10 @@ from nemesis.episodes.first_power import FirstPower
 from nemesis.episodes.install_watch import InstallWatch
 from nemesis.episodes.maintenance_steps import MaintenanceSteps
 from nemesis.episodes.majority_steps import MajoritySteps
+from nemesis.episodes.member_steps import MemberSteps
 from nemesis.episodes.message_steps import MessageSteps
 from nemesis.episodes.place_watch import PlaceWatch
-from nemesis.episodes.refusals import Refusals, Refused
+from nemesis.episodes.refusals import Refusals
 from nemesis.episodes.replica_steps import ReplicaSteps
 from nemesis.episodes.rollback_steps import RollbackSteps
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
@@ -157,6 +157,7 @@ class _Runner:
         )
         self._messages = MessageSteps(self._faults, self._course, self._work_ns)
         self._work = WorkSteps(self._faults, clients, self._course)
+        self._calm = CalmWaits(self._faults, clients, self._course, self._work_ns)
         self._children = ChildSteps(self._faults, self._course)
         self.places = PlaceWatch(self._faults)
         self._replicas = ReplicaSteps(self._faults, clients, self._course)
@@ -167,6 +168,7 @@ class _Runner:
             *(self._replicas, self._installs, rollbacks, self._maintenance),
             MajoritySteps(self._faults, clients, self._course),
             FirstPower(self._faults, self._course, self.await_writes),
+            MemberSteps(self._faults, self._course, self._patience),
             VersionSteps(self._faults, self._course, self.await_ready, self._await_writes),
             BackupSteps(self._faults, clients, self._course, self._replicas, self),
         )
@@ -287,15 +289,6 @@ class _Runner:
         if len(errors) == len(nodes):
             step.failed_at(errors)
 
-    async def remove(self, nodes: list[str]) -> None:
-        """Remove the first node from the cluster; restoring it adds it with an empty disk."""
-        if not self._faults.has_majority():
-            return
-        world = cast("MemberChanges", self._world)
-        self._faults.note(nodes[:1], "down")
-        if await world.remove_member(nodes[0], self._patience.limit_ns):
-            self._course.saw(f"{nodes[0]} is no member", "members removed")
-
     async def resume(self, nodes: list[str]) -> None:
         for node in nodes:
             await self._world.resume(node)
@@ -403,12 +396,6 @@ class _Runner:
                 self._course.saw(f"{node} {what} after an error of its disk", "disk errors")
         faults.errors_before = {}
 
-    async def await_start(self, nodes: list[str]) -> None:
-        """Wait until the nodes run. One that was removed starts only once it has been added."""
-        world = self._world
-        if not await wait_until(world, lambda: all(map(world.running, nodes)), self._work_ns):
-            self._course.step.failed_at(dict.fromkeys(nodes, "it has not started"))
-
     async def await_ready(self, nodes: list[str], time_ms: str = "") -> None:
         """Wait until the nodes serve, or have met an armed crash or an error of their disk. After
         `time_ms` the episode goes on without them.
@@ -500,7 +487,7 @@ class _Runner:
         """As `await_calm`; also, each workload must work again, and earlier jobs must be done."""
         await self.await_calm(of_all_workloads=True)
         if self._refusals is not None and not self._course.is_stuck():
-            for name in await self._refusals.stopped_calls(self._world, self._gap_ns()):
+            for name in await self._refusals.stopped_calls(self._world, self._calm.gap_ns()):
                 self._course.saw(f"{name} only fails, so no further fault begins", OVERDUE)
                 self._course.done["is_overdue"] = True
         if not self._course.is_stuck() and not await self._work.earlier_work_is_done():
@@ -538,12 +525,14 @@ class _Runner:
         def all_serve() -> bool:
             return all(node in clients.served_at for node in serving)
 
-        await self._let_catch_up(all_serve, self._patience.limit_ns)
+        await self._calm.let_catch_up(all_serve, self._patience.limit_ns)
         if self._refusals is not None:
             if of_all_workloads and not self._signals.has_failed:
-                await wait_until(self._world, self._refusals.all_operations_work, self._gap_ns())
+                await wait_until(
+                    self._world, self._refusals.all_operations_work, self._calm.gap_ns()
+                )
             servers = [node for node in serving if node not in self._settings.workers]
-            await self._outlast(self._refusals, servers, calm_ns)
+            await self._calm.outlast(self._refusals, servers, calm_ns)
         if self._settings.replicas and self._settings.compares_at_calm:
             await self._compare_replicas()
         self._installs.all_have_caught_up()
@@ -554,55 +543,6 @@ class _Runner:
             await self._replicas.await_agreement()
         if not self._course.is_stuck():  # the next fault must meet a cluster at work
             await self._await_writes(CALM_WRITES)
-
-    def _gap_ns(self) -> int:
-        """Return how long held writes and calls that hang may keep clients from a new attempt."""
-        timeout_s: float = cast("Any", self._world).system.timeout_s
-        return self._work_ns + round(2 * timeout_s * SECOND_NS)
-
-    async def _outlast(self, refusals: Refusals, nodes: list[str], calm_ns: int) -> None:
-        """Wait until clients are refused no more; record what lasts for the recovery timeout."""
-        world, signals, gap_ns = self._world, self._signals, self._gap_ns()
-
-        def lasting() -> dict[Refused, str]:
-            return {} if signals.has_failed else refusals.lasting(nodes, world.now_ns() - gap_ns)
-
-        def is_served() -> bool:
-            return self._clients.writes > 0 and self._clients.served_at.keys() >= {*nodes}
-
-        if not is_served() and not signals.has_failed:
-            self._course.saw("clients were not served, with no fault in force", "waits in vain")
-            # Calls that hang have not failed yet.
-            await wait_until(world, lambda: is_served() or lasting(), gap_ns)
-        if not lasting() or broken_at(world.trace()):  # a broken node may own the data
-            return
-        recovery_ns = self._settings.recovery_ns
-        limit_ns = recovery_ns + cast("ReadyChecks", world).grace_ns(recovery_ns)
-        await self._let_catch_up(lambda: not lasting(), calm_ns + limit_ns - world.now_ns())
-        # A short timeout may end in a gap. An old failure proves nothing, so the next try decides.
-        recent_ns = world.now_ns() - min(gap_ns, limit_ns // 4)
-
-        def confirmed() -> dict[Refused, str]:
-            return {} if signals.has_failed else refusals.lasting(nodes, recent_ns)
-
-        await wait_until(world, lambda: confirmed() or not lasting(), gap_ns)
-        if refused := confirmed():
-            self._course.done["refused"] = [[*what, error] for what, error in refused.items()]
-
-    async def _let_catch_up(self, served: Callable[[], bool], limit_ns: int) -> None:
-        """Wait until all nodes have `served`. If that takes long, writes are mostly held: clients
-        write as fast as the other nodes apply, so a node that is behind would never gain on them.
-        """
-        world = self._world
-        if "hold-writes" not in world.capabilities or limit_ns <= self._work_ns:
-            await wait_until(world, served, limit_ns)
-            return
-        end_ns, open_ns = world.now_ns() + limit_ns, self._work_ns
-        while not await wait_until(world, served, open_ns) and world.now_ns() < end_ns:
-            await self._faults.hold_writes()
-            await wait_until(world, served, min(self._work_ns, end_ns - world.now_ns()))
-            await self._faults.release()
-            open_ns = REACTION_NS
 
     async def sleep(self, time_ms: str) -> None:
         """Wait. A program's long outage has a thin load, and ends with the faults of the run."""

@@ -48,7 +48,7 @@ from harness.errors import UserMistake
 from harness.generator import NOTHING, SECOND_NS, Generator, sleep
 from harness.history.joint import JOINABLE
 from harness.history.stores import StoreThreads
-from harness.runner.test import OVERTIME_NS, Workload
+from harness.runner.test import OVERTIME_NS, Test, Workload
 from harness.runner.timeouts import (
     ClientTimeouts,
     RecoveryLimits,
@@ -201,11 +201,9 @@ def plan_system(
     test = msgspec.structs.replace(
         test, overtime_ns=overtime_ns, concurrency=load.threads, client_nodes=load.nodes or asked
     )
-    if has_backups(type(system)):
-        test = msgspec.structs.replace(test, checkers=tuple(map(across_restores, test.checkers)))
     return SystemPlan(
         scenario=scenario,
-        test=test,
+        test=_ready_for_restores(test) if has_backups(type(system)) else test,
         drawn={"nemesis": faults.names, **load.drawn},
         patience_s=clients.agree_ns / SECOND_NS,
         settings=settings,
@@ -215,6 +213,10 @@ def plan_system(
         workload=workload,
         timeouts=timeouts,
     )
+
+
+def _ready_for_restores(test: Test) -> Test:
+    return msgspec.structs.replace(test, checkers=tuple(map(across_restores, test.checkers)))
 
 
 def _settings(

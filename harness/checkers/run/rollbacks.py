@@ -55,13 +55,14 @@ WIPED: Final = Disk(
     message="wiped_disk_message",
     in_full="a wiped disk",
 )
+_OLD_ENDINGS: Final = OLD.fact("endings")
 _WITHOUT_A_DEMAND: Final = (
     Tick("rollbacks halted the node (needs on_old_disk)", "{rollbacks_demanded}"),
     Tick(
         "a node ended on its old files",
-        "{endings_on_old_disks}",
+        f"{{{_OLD_ENDINGS}}}",
         is_optional=True,
-        doubts=("{endings_on_old_disks:time}: {endings_on_old_disks:*}",),
+        doubts=(f"{{{_OLD_ENDINGS}:time}}: {{{_OLD_ENDINGS}:*}}",),
     ),
 )
 _SECOND_NS: Final = 1_000_000_000

@@ -178,8 +178,8 @@ def test_a_search_says_how_to_get_the_faults_and_workloads_that_it_lacked() -> N
 
     never = left_out(scenario, Tarantool(), facts, {"set"})
 
-    missed, not_drawn, _, workloads = (one.words for one in never)
-    assert [one.may_come for one in never] == [True, False, False, False]
+    missed, not_drawn, _, backups, workloads = (one.words for one in never)
+    assert [one.may_come for one in never] == [True, False, False, False, False]
     assert missed == (
         "no node had a clean stop, a crash in a recovery or a crash at a message: search longer"
     )
@@ -188,6 +188,7 @@ def test_a_search_says_how_to_get_the_faults_and_workloads_that_it_lacked() -> N
         "(add them to the attribute faults, or give "
         "--nemesis all)"
     )
+    assert backups.endswith("that needs the methods save_backup and restore_backup")
     assert "append (txn)" in workloads
     assert "set (" not in workloads
 

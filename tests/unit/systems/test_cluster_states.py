@@ -444,7 +444,6 @@ def test_states_that_may_be_untrue_are_left_out_and_the_list_stays(recorded, pow
     [
         ({"world": "sim"}, {}, "they need the world local or docker, and this is sim"),
         ({"world": "ssh"}, {}, "they need the world local or docker, and this is ssh"),
-        ({"options": {"versions": "old=etcd,new=etcd"}}, {}, "need a system with one version"),
         ({"nemesis": ["kill"]}, {}, "need a search without --nemesis or --scenario"),
         ({}, {"profiles": False}, "need a search without --nemesis or --scenario"),
         ({}, {"is_long": False}, "they need ten seeds"),

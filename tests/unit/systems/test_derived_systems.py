@@ -17,7 +17,7 @@ from harness.errors import UserMistake
 
 HOOKS = [
     *("prepare", "launcher", "environment", "after_start", "ready", "repair", "setup", "leader"),
-    *("recover", "remove_member", "add_member"),
+    *("recover", "remove_member", "add_member", "promote_member"),
 ]
 
 
@@ -97,3 +97,25 @@ def test_a_built_in_client_still_works_without_a_method_that_it_uses_itself():
     client.stream.publish.return_value = SimpleNamespace(seq=0)
 
     assert asyncio.run(client.elements()) == []
+
+
+@pytest.mark.parametrize(
+    ("replaced", "lost"),
+    [
+        ("leader", set()),
+        ("add_member", {"promote_member"}),
+        ("client", {"save_backup", "restore_backup"}),
+        ("command", {"save_backup", "restore_backup", "on_wiped_disk", "wiped_disk_message"}),
+    ],
+)
+def test_a_subclass_of_a_built_in_system_inherits_no_hook_that_rests_on_what_it_replaces(
+    replaced, lost
+):
+    """One with a login or other files was right before these hooks came, and must stay so."""
+    names = {"promote_member", "save_backup", "restore_backup", "on_wiped_disk"}
+    names.add("wiped_disk_message")
+
+    kind = type("Own", (reprise.Etcd,), {replaced: lambda *_: None})
+
+    check_attributes(kind)
+    assert {name for name in names if getattr(kind, name) != getattr(reprise.Etcd, name)} == lost

@@ -125,12 +125,22 @@ def test_the_list_has_only_what_applies():
     assert not faults_by_service(nemesis=["kill"])
 
 
-def test_a_cluster_has_entries_for_each_role():
+def test_a_cluster_has_entries_for_each_role(monkeypatch):
     """What hits all nodes, or any, is the service's."""
+    monkeypatch.setattr("cluster.systems.etcd.Etcd.lacks_for_backups", lambda *_: "")
     of_roles = {*OF_OWN, "power loss", "partition"} - {"crashes at messages"}
+    of_roles |= {"wiped disk", "backup and restore"}
+    operations = ("compact", "defragment", "hand_over")
 
     assert faults_by_service(system="etcd", workload="set", nodes=3) == {
         "system": {
+            *(f"silence and a restart after the operation {name}" for name in operations),
+            "silence and a restart after a change of members",
+            "slow joiner",
+            "election in a join",
+            "kill of a joiner",
+            "removal in a failover",
+            "life of a new member",
             "burst",
             "maintenance",
             "crashes at messages",

@@ -1,0 +1,34 @@
+"""The steps of episodes that take a member out of a system's cluster, and wait for its return."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import cast
+
+from cluster.worlds.world import MemberChanges
+from nemesis.episodes.course import Course
+from nemesis.episodes.faults import Faults
+from nemesis.episodes.waits import Patience, wait_until
+
+
+class MemberSteps:
+    """Has the verbs ``remove`` and ``await-start``."""
+
+    def __init__(self, faults: Faults, course: Course, patience: Patience) -> None:
+        self._world, self._faults = faults.world, faults
+        self._course, self._patience = course, patience
+
+    async def remove(self, nodes: Sequence[str]) -> None:
+        """Remove the first node from the cluster; restoring it adds it with an empty disk."""
+        if not self._faults.has_majority():
+            return
+        world = cast("MemberChanges", self._world)
+        self._faults.note(nodes[:1], "down")
+        if await world.remove_member(nodes[0], self._patience.limit_ns):
+            self._course.saw(f"{nodes[0]} is no member", "members removed")
+
+    async def await_start(self, nodes: Sequence[str]) -> None:
+        """Wait until the nodes run. One that was removed starts only once it has been added."""
+        world, limit_ns = self._world, self._patience.limit_ns
+        if not await wait_until(world, lambda: all(map(world.running, nodes)), limit_ns):
+            self._course.step.failed_at(dict.fromkeys(nodes, "it has not started"))

@@ -1,0 +1,201 @@
+"""Joins, wipes, restores and upgrades pass the correct store, and show planted mistakes."""
+
+import json
+
+import pytest
+
+import reprise
+from commands.cli import main
+from harness.errors import HarnessError
+from tests.real.test_raft_store import EXAMPLE, run, subclass
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+STORE = EXAMPLE / "system.py"
+RESTORE, WIPE = "system leader: backup and restore", "system follower: wiped disk"
+OTHERS = (
+    "system follower: backup and restore",
+    "system leader: wiped disk",
+    "system: silence and a restart after the operation snapshot",
+    "system: silence and a restart after a change of members",
+    "system: slow joiner",
+    "system: election in a join",
+    "system: kill of a joiner",
+    "system: removal in a failover",
+    "system: life of a new member",
+    "system: upgrade after a whole life",
+    "system: downgrade",
+)
+BACKUP_AND_RESTORE = ["save-backup leader", "await-writes 5", "restore-backup", "await-calm"]
+TWO = "old=,new="
+
+
+def exact(store, system, f="episode", value=None, *, world="sim", workload="set", **options):
+    fault = {"f": f, "when": {"kind": "at", "time_s": 1.0}, "value": value or {}}
+    return reprise.run(
+        workload,
+        system=str(system),
+        world=world,
+        faults=[fault],
+        options=options,
+        rate=20.0,
+        time_limit_s=2.0,
+        seed=1,
+        store=store,
+    )
+
+
+def test_the_correct_store_is_restored_and_a_wiped_node_catches_up(tmp_path):
+    """Both lines are earned."""
+    result = run(tmp_path, RESTORE, WIPE, system=STORE, workload="append")
+
+    facts = result.data["facts"]
+    assert result.valid is True
+    assert (facts["restores_proven"], facts["starts_on_wiped_disks"]) == (1, 1)
+    assert {*facts["everyday_faults_done"]} == {RESTORE, WIPE}
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize("entry", OTHERS)
+def test_the_correct_store_passes_each_other_entry(tmp_path, entry):
+    """Each has its effect."""
+    result = run(tmp_path, entry, system=STORE, workload="append", versions=TWO)
+
+    assert result.valid is True
+    assert {*result.data["facts"]["everyday_faults_done"]} == {entry}
+
+
+@pytest.mark.long("bugs", gate=["lacks-the-log"])
+@pytest.mark.parametrize(
+    "lines",
+    [
+        pytest.param(
+            [
+                "def save_backup(self, node, path):",
+                "    path.write_bytes((node.data / 'snapshot').read_bytes()[9:])",
+            ],
+            id="lacks-the-log",
+        ),
+        pytest.param(["def restore_backup(self, node, path): pass"], id="restores-nothing"),
+    ],
+)
+def test_a_backup_that_lacks_applied_writes_is_a_finding(tmp_path, lines):
+    """The first of these has only the last snapshot."""
+    system = subclass(tmp_path, *lines)
+
+    result = run(tmp_path, RESTORE, system=system, workload="set", snapshot_every=10000)
+
+    found = result.data["checkers"]["set"]["evidence"][0]
+    assert result.valid is False
+    assert "got a backup" in found["circumstances"]
+
+
+@pytest.mark.long("variants", gate=["empty"])
+@pytest.mark.parametrize(
+    ("line", "words"),
+    [
+        pytest.param(
+            "def save_backup(self, node, path): path.touch()",
+            "save_backup has left an empty backup at n",
+            id="empty",
+        ),
+        pytest.param(
+            "def restore_backup(self, node, path): raise OSError('no such\\ncommand')",
+            r"restore_backup fails at n\d: no such command; .* nodes/n\d/kept/last-backup/backup",
+            id="fails",
+        ),
+    ],
+)
+def test_a_bad_hook_ends_the_run_with_one_line(tmp_path, line, words):
+    """The store is not blamed."""
+    system = subclass(tmp_path, line)
+
+    with pytest.raises(HarnessError, match=words) as raised:
+        exact(tmp_path, system, value={"steps": BACKUP_AND_RESTORE}, ready_timeout_s=5)
+
+    assert "\n" not in str(raised.value)
+
+
+@pytest.mark.long("variants")
+def test_a_restore_without_a_backup_is_unknown(tmp_path):
+    """Nothing is wiped."""
+    result = exact(tmp_path, STORE, value={"steps": ["restore-backup"]})
+
+    assert result.valid == "unknown"
+    assert "no step save-backup" in result.data["evidence"][0]["what"]
+
+
+@pytest.mark.long("bugs")
+def test_a_node_that_must_refuse_a_wiped_disk_may_not_go_on(tmp_path):
+    """The example catches up."""
+    system = subclass(tmp_path, 'on_wiped_disk = "refuse"')
+
+    result = run(tmp_path, WIPE, system=system)
+
+    [found] = result.data["checkers"]["wipes"]["evidence"]
+    assert "must refuse a wiped disk, but still ran" in found["what"]
+
+
+def test_a_join_is_finished_only_when_its_second_step_has_worked(tmp_path):
+    """That is tried again, and a node that is never promoted does not serve again."""
+    lines = ["def promote_member(self, node, members): raise OSError('it is behind')"]
+    steps = ["remove n3", "await-calm"]
+
+    result = exact(
+        tmp_path, subclass(tmp_path, *lines), value={"steps": steps}, recovery_timeout_s=3
+    )
+
+    what = result.data["checkers"]["rejoin"]["evidence"][0]["what"]
+    assert what.endswith("promote_member fails: it is behind")
+
+
+def test_an_exact_upgrade_needs_no_keys(tmp_path):
+    """It hits all nodes."""
+    result = exact(tmp_path, STORE, "upgrade", versions=TWO)
+
+    last = {node: starts[-1][0] for node, starts in result.data["versions"].items()}
+    assert result.valid is True
+    assert last == dict.fromkeys(("n1", "n2", "n3"), "new")
+
+
+@pytest.mark.long("bugs")
+def test_the_next_version_starts_on_the_crash_states_of_the_old_one(tmp_path):
+    """This one cannot cope with half a snapshot, which no clean stop leaves."""
+    script = 'test "$0" = new && test -e snapshot.new && { echo fatal: a stray file; exit 1; }'
+    script += '; exec "$@"'
+    launcher = f"['sh', '-c', {script!r}, node.version]"
+    lines = [f"def launcher(self, node): return {launcher}", "may_downgrade, draws = False, {}"]
+    options = ["-o", f"versions={TWO}", "-o", "recovery_timeout_s=5", f"--store={tmp_path}"]
+
+    code = main(["explore", f"--system={subclass(tmp_path, *lines)}", "--phase=life", *options])
+
+    results = [json.loads(file.read_text()) for file in tmp_path.glob("*/2*/results.json")]
+    crashes = [one["crash_state"] for one in results if one["valid"] is False]
+    assert code == 1
+    assert {crash["upgrade"] for crash in crashes} == {"new"}
+
+
+@pytest.mark.long("systems", gate=["*restore"])
+@pytest.mark.parametrize("entry", [RESTORE, WIPE, "system: life of a new member"])
+def test_etcd_is_restored_refuses_a_wiped_disk_and_joins_as_a_learner(tmp_path, require, entry):
+    """Its revisions go back at the restore."""
+    require("etcdctl", "saves and restores the backup")
+    result = reprise.run(
+        "append+lock+register",
+        system="etcd",
+        world="local",
+        nemesis=["episodes"],
+        drawn={"kind": "everyday faults", "entries": [entry]},
+        rate=60.0,
+        time_limit_s=120.0,
+        store=tmp_path,
+    )
+
+    facts = result.data["facts"]
+    shown = (
+        facts["restores_proven"],
+        facts.get("wipes_refused"),
+        facts["faults"].get("add-learner"),
+    )
+    assert result.valid is True
+    assert [bool(count) for count in shown] == [entry == RESTORE, entry == WIPE, "life" in entry]

@@ -1,0 +1,159 @@
+"""A restored store must have what its backup had, may lack the rest, and invents nothing."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.trace import Restored, Stopped
+from harness.checkers.checker import Run
+from harness.checkers.objects.fenced_lock import FencedLock
+from harness.checkers.objects.revisions import Revisions
+from harness.checkers.run.restores import Restores, across_restores
+from harness.history.operation import Operation
+from harness.history.paired import pair
+from harness.history.restored import taken_back
+from workloads.acknowledged import Acknowledged
+from workloads.system_promises import PROMISES
+
+NODES = ("n1", "n2", "n3")
+APPLIED, KILLED, RESTORED = 100, 200, 300
+
+
+def history(*calls):
+    """Each call has the time of its invocation, a name, an argument, and perhaps a result."""
+    events = []
+    for time_ns, f, argument, *result in calls:
+        begun = Operation(time_ns=time_ns, f=f, value=argument)
+        value = result[0] if result else argument
+        events += [begun, replace(begun, time_ns=time_ns + 1, type="ok", value=value, node="n1")]
+    return [replace(event, index=index) for index, event in enumerate(events)]
+
+
+def run_of(events, *more, applied_ns=APPLIED):
+    times = {"at_ns": RESTORED, "began_ns": KILLED, "applied_ns": applied_ns}
+    trace = [Restored(node=node, incarnation=1, saved_at="n1", **times) for node in NODES]
+    return Run(nodes=NODES, history=events, trace=[*trace, *more], options={}, final_state={})
+
+
+def judged(workload, *calls, **more):
+    checker = across_restores(PROMISES[workload]["linearizable"]())
+    return checker.check(run_of(history(*calls), **more))
+
+
+@pytest.mark.parametrize(
+    ("elements", "valid"),
+    [([1], True), ([1, 2], True), ([], False), ([2], False), ([1, 7], False)],
+)
+def test_a_restored_set_has_the_applied_elements_and_perhaps_later_ones(elements, valid):
+    """A client had seen the later one."""
+    before = [(10, "add", 1), (110, "add", 2), (120, "read", None, [1, 2])]
+
+    assert judged("set", *before, (310, "read", None, elements)).valid is valid
+
+
+@pytest.mark.parametrize(("value", "valid"), [(2, True), (3, True), (1, False), (None, False)])
+def test_a_restored_register_is_not_older_than_its_backup(value, valid):
+    """The finding says when the backup was taken."""
+    writes = [(10, "write", ["k", 1]), (20, "write", ["k", 2]), (110, "write", ["k", 3])]
+
+    verdict = judged("register", *writes, (310, "read", ["k", None], ["k", value]))
+
+    assert verdict.valid is valid
+    assert all("got a backup of n1" in found["circumstances"] for found in verdict.evidence)
+
+
+@pytest.mark.parametrize(("total", "valid"), [(10, True), (110, True), (100, False), (20, False)])
+def test_a_restored_counter_has_each_applied_increment_once(total, valid):
+    """A restore that also replays a log would count one twice."""
+    calls = [(10, "add", 10), (110, "add", 100), (310, "read", None, total)]
+
+    assert judged("counter", *calls).valid is valid
+
+
+def test_a_restore_hides_no_stale_read_from_before_it():
+    """That read lies in the time which the restore takes back."""
+    calls = [
+        (10, "write", ["k", 1]),
+        (110, "write", ["k", 2]),
+        (120, "read", ["k", None], ["k", 1]),
+    ]
+
+    verdict = judged("register", *calls, (310, "read", ["k", None], ["k", 1]))
+
+    assert verdict.valid is False
+    assert "circumstances" not in verdict.evidence[0]
+
+
+def test_a_write_after_the_restore_must_stay():
+    """Only the time before it is in doubt."""
+    calls = [(10, "add", 1), (310, "add", 2), (320, "read", None, [1])]
+
+    assert judged("set", *calls).valid is False
+
+
+@pytest.mark.parametrize(("later", "valid"), [([1, 2], True), ([2, 1], False)])
+def test_revisions_and_tokens_begin_anew_and_rise_from_there(later, valid):
+    """They may be below those in the backup too."""
+    numbers = dict(zip((10, 110, 310, 320), (8, 9, *later), strict=True))
+    grants = history(*((at, "acquire", None, number) for at, number in numbers.items()))
+    writes = [replace(one, f="write", revision=one.value or 0) for one in grants]
+
+    assert across_restores(FencedLock()).check(run_of(grants)).valid is valid
+    assert across_restores(Revisions()).check(run_of(writes)).valid is valid
+
+
+def test_what_was_taken_back_is_still_a_history():
+    """No process goes on after an unknown outcome, and all events keep their places."""
+    events = history((110, "add", 1), (120, "add", 2), (130, "read", None, [1, 2]), (310, "add", 3))
+
+    changed = taken_back(events, APPLIED, RESTORED)
+
+    assert pair(changed) == pair(events)
+    assert [one.type for one in changed[1::2]] == ["info", "info", "fail", "ok"]
+
+
+@pytest.mark.parametrize(
+    ("read", "stopped", "applied_ns", "facts"),
+    [
+        ([1, 2], NODES, APPLIED, {"restores_proven": 1, "writes_in_backups": 1}),
+        ([], NODES, APPLIED, {}),
+        ([1], NODES[:2], APPLIED, {"restores_without_restart": 1}),
+        ([1], NODES, 0, {"restores_of_unknown_data": 1}),
+    ],
+)
+def test_the_line_needs_old_data_that_was_read_new_writes_and_a_restart_of_all(
+    read, stopped, applied_ns, facts
+):
+    """A write that was not known to be in the backup proves nothing."""
+    calls = [(10, "add", 1), (110, "add", 2), (310, "read", None, read), (320, "add", 3)]
+    stops = [
+        Stopped(at_ns=330, node=node, incarnation=2, cause="kill", exit_code=-9, message="")
+        for node in stopped
+    ]
+    run = run_of(history(*calls, (340, "add", 4)), *stops, applied_ns=applied_ns)
+
+    found = Restores(NODES).check(run).facts
+
+    assert {name: count for name, count in found.items() if count} == facts
+
+
+def test_the_last_reads_do_not_wait_for_what_a_restore_has_taken_back():
+    """Where reads may be stale, that would cost the whole time in which data may settle."""
+
+    async def carry(_caller, operation):
+        return operation.value
+
+    def add(element):
+        asyncio.run(known(SimpleNamespace(is_final=False), Operation(f="add", value=element)))
+
+    known = Acknowledged("set", carry)
+    add(1)
+    go_back = known.checkpoint(is_kept=True)
+    add(2)
+    go_back()
+    add(3)
+
+    reads = [Operation(f="read", value=elements) for elements in ([1, 3], [1, 2], [2, 3])]
+    assert [*map(known.is_settled, reads)] == [True, False, False]
