@@ -84,7 +84,7 @@ SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
         "rejoin" in run.checkers and '"remove ' in run.faults and "removed" in run.words
     ),
     "Nomad #16640": lambda run: (
-        "backups restored" in run.faults and bool(re.search("decrypt|key.* not found", run.words))
+        "backups restored" in run.faults and bool(re.search("decrypt|no such key", run.words))
     ),
     "etcd #17780": lambda run: (
         "compact" in run.faults

@@ -111,6 +111,7 @@ NEEDS: dict[str, Callable[[], str | None]] = {
     "dash": _program("dash"),
     "docker": _program("docker"),
     "etcd": _program("etcd"),
+    "etcdctl": _program("etcdctl"),
     "ext4": _loop("mkfs.ext4"),
     "fuse": _fuse,
     "gdb": _program("gdb"),
