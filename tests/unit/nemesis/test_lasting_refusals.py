@@ -11,8 +11,11 @@ from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.run_signals import RunSignals
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
+from nemesis.episodes.calm_waits import CalmWaits
+from nemesis.episodes.course import Course
+from nemesis.episodes.faults import Faults
 from nemesis.episodes.refusals import Refusals
-from nemesis.episodes.runner import _Runner
+from nemesis.episodes.waits import WORK_NS
 
 
 class World:
@@ -54,11 +57,12 @@ class World:
 def test_one_old_failure_is_no_lasting_refusal(later, is_finding):
     """If the recovery timeout ends between two attempts, the next attempt decides."""
     world = World(later)
-    runner = _Runner(world, SimpleNamespace(writes=1, served_at={}))
+    course, clients = Course(world), SimpleNamespace(writes=1, served_at={})
+    waits = CalmWaits(Faults(world), clients, course, WORK_NS[False])
 
-    asyncio.run(runner._outlast(world.refusals, [], calm_ns=0))
+    asyncio.run(waits.outlast(world.refusals, [], calm_ns=0))
 
-    assert runner._course.is_stuck() is is_finding
+    assert course.is_stuck() is is_finding
 
 
 @pytest.mark.parametrize("stuck", ["counter/add", "queue/enqueue", "queue/dequeue", "append/txn"])
