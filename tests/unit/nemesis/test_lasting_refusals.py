@@ -15,7 +15,6 @@ from nemesis.episodes.calm_waits import CalmWaits
 from nemesis.episodes.course import Course
 from nemesis.episodes.faults import Faults
 from nemesis.episodes.refusals import Refusals
-from nemesis.episodes.waits import WORK_NS
 
 
 class World:
@@ -58,7 +57,7 @@ def test_one_old_failure_is_no_lasting_refusal(later, is_finding):
     """If the recovery timeout ends between two attempts, the next attempt decides."""
     world = World(later)
     course, clients = Course(world), SimpleNamespace(writes=1, served_at={})
-    waits = CalmWaits(Faults(world), clients, course, WORK_NS[False])
+    waits = CalmWaits(Faults(world), clients, course, work_ns=SECOND_NS)
 
     asyncio.run(waits.outlast(world.refusals, [], calm_ns=0))
 
