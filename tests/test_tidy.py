@@ -111,8 +111,6 @@ EDGES = {
     "cluster/user_cache.py": "a variable names the folder",
     "cluster/worlds/images/": "real files and mounts",
     "cluster/worlds/hosts/namespaces/": "real processes in namespaces of their own",
-    "cluster/worlds/hosts/plain_host.py": "real files, and the time at which they were read",
-    "cluster/worlds/hosts/recorded_folder.py": "real mounts",
     "cluster/worlds/hosts/simulator/": (
         "traces real processes, to which it gives time, network and randomness"
     ),

@@ -161,7 +161,7 @@ class Service(ABC):
         super().__init_subclass__(**more)
         ours = [base for base in cls.__mro__[1:] if base.__module__ == __name__]
         for base in ours:
-            for name in vars(base).keys() - ours[0].__abstractmethods__:
+            for name in vars(base).keys() - vars(ours[0])["__abstractmethods__"]:
                 usual = getattr(base, name, None)
                 if isfunction(usual) and getattr(cls, name) is None:
                     setattr(cls, name, usual)

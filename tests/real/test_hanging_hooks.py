@@ -77,6 +77,9 @@ class Idle(System):
     def remove_member(self, node, members):
         pass
 
+    def save_backup(self, node, path):
+        path.write_text("all data")
+
 
 async def until(condition):
     async with asyncio.timeout(30):
@@ -113,6 +116,17 @@ async def leave_and_join(world):
     return reason
 
 
+async def save_backup(world):
+    return await world.save_backup("n1", 0)
+
+
+async def restore_backup(world):
+    await world.save_backup("n1", 0)
+    for node in world.nodes:
+        await world.kill(node)
+    await world.restore_backup("n1", 0)
+
+
 async def make_client(world):
     await world.client_methods()
 
@@ -131,6 +145,9 @@ WAYS = {
     "repair": (refuse_to_start, "repair has not returned within 0.2 s"),
     "remove_member": (leave_and_join, "remove_member has not returned within 0.2 s"),
     "add_member": (leave_and_join, "add_member has not returned within 0.2 s"),
+    "promote_member": (leave_and_join, "promote_member has not returned within 0.2 s"),
+    "save_backup": (save_backup, "save_backup has not returned within 1 s"),
+    "restore_backup": (restore_backup, "restore_backup has not returned within 1 s"),
 }
 """Hook -> what calls it after the first start, and what the user then reads."""
 

@@ -176,7 +176,7 @@ async def main():
             os.kill(disk._process.pid, signal.SIGSTOP)
         print(flush=True)
         if sys.argv[2] == "deadlocked":  # the daemon opens a file on its own disk
-            disk._request(Record(str(disk.mount / "file")))
+            disk._request(Record(str(disk.mount / "file"), [], []))
         (disk.mount / "file").touch()
         sys.stdin.read()
 

@@ -1,6 +1,7 @@
 """Joins, wipes, restores and upgrades pass the correct store, and show planted mistakes."""
 
 import json
+import re
 
 import pytest
 
@@ -110,10 +111,12 @@ def test_a_bad_hook_ends_the_run_with_one_line(tmp_path, line, words):
     """The store is not blamed."""
     system = subclass(tmp_path, line)
 
-    with pytest.raises(HarnessError, match=words) as raised:
+    with pytest.raises(HarnessError) as raised:
         exact(tmp_path, system, value={"steps": BACKUP_AND_RESTORE}, ready_timeout_s=5)
 
-    assert "\n" not in str(raised.value)
+    line, *more = str(raised.value).splitlines()
+    assert re.search(words, line)
+    assert all(one.strip().startswith("logs of all nodes: ") for one in more)
 
 
 @pytest.mark.long("variants")

@@ -10,7 +10,6 @@ import filecmp
 import os
 import shutil
 import stat
-import time
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from hashlib import file_digest
@@ -24,12 +23,9 @@ from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_FOLDER, OUTPU
 from cluster.systems.compose.deployment import Container, Mount, hosts_file
 from cluster.systems.compose.host_files import is_stored
 from cluster.worlds.assertion_writes import MOUNTED_FILE
-from cluster.worlds.disks.crash_images.image_files import read_image
-from cluster.worlds.disks.crash_images.losses import Image as DiskImage
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.file_tree import entries_below, files_below
 from cluster.worlds.images.cache import Image
-from cluster.worlds.images.container_changes import Changes
 from cluster.worlds.images.resolver import RESOLV_CONF
 from cluster.worlds.linux.entering import below, without_links
 
@@ -40,8 +36,6 @@ FILLED = ".dockerenv"
 """Programs tell by this file that they are in a container. It is the last that a disk is filled
 with, so what is newer is the node's own.
 """
-_TICK_S = 0.02
-"""The times of files advance at least so often."""
 
 
 class Site(msgspec.Struct, frozen=True):
@@ -68,7 +62,7 @@ class NodeFiles:
         of installed programs, and copies that are read-only. Programs report to `assertions`.
         """
         self.container = container = site.containers[node]
-        self._node, self._site, self._disk, self._beside = node, site, disk, beside
+        self._node, self._site, self.disk, self._beside = node, site, disk, beside
         self._image = site.images[node]
         self.changed = f"{beside}/changed"
         """The folder for what has changed of the image, and is not on the disk."""
@@ -87,7 +81,7 @@ class NodeFiles:
 
     def fill(self, *, only_mounts: bool = False) -> None:
         """Give a new or wiped disk its files, which are durable at once."""
-        if os.path.lexists(f"{self._disk}/{FILLED}"):
+        if os.path.lexists(f"{self.disk}/{FILLED}"):
             return
         mask = os.umask(0o022)
         try:
@@ -97,7 +91,7 @@ class NodeFiles:
                 if mount.kind != "tmpfs" and mount.kept_by is None:
                     self._fill_mount(target, mount)
             self._make_output_folder()
-            Path(self._disk, FILLED).touch()
+            Path(self.disk, FILLED).touch()
         finally:
             os.umask(mask)
 
@@ -139,55 +133,33 @@ class NodeFiles:
                     found.add((str(path).removeprefix(layer), content))
         return found
 
-    def changed_programs(self) -> Changes:
-        """Return what has changed among the installed programs."""
+    def removed_programs(self) -> list[str]:
+        """Return what the container has removed of the installed programs."""
         removed = []
         for path, found in entries_below(self.changed):
             name = os.path.relpath(path, self.changed)
             if _hides(path, found) and os.path.lexists(f"{self._image.root}/{name}"):
                 removed.append(name)
-        os.makedirs(self.changed, exist_ok=True)
-        return Changes(read_image(self.changed), removed)
-
-    def keep_only(self, given: Mapping[str, int], state: DiskImage) -> None:
-        """Make a disk that was just filled ready for the files of a crash `state`. Only the `given`
-        files stay. They get these modes, and their owners in `state`.
-        """
-        for path, found in reversed([*entries_below(self._disk)]):
-            name = os.path.relpath(path, self._disk)
-            if stat.S_ISDIR(found.st_mode):
-                if name not in state.folders:
-                    os.rmdir(path)
-            elif name not in given or not stat.S_ISREG(found.st_mode):
-                os.unlink(path)
-        for name, mode in given.items():
-            path = Path(self._disk, name)
-            with suppress(OSError):  # without root all files are ours
-                os.chown(path, *state.owners[name])
-            path.chmod(mode & ~(stat.S_ISUID | stat.S_ISGID))
-            os.utime(path, ns=(state.modified_ns[name], state.modified_ns[name]))
-        if FILLED in given:
-            os.chown(f"{self._disk}/{FILLED}", -1, -1)  # its time of change must be the last
-            time.sleep(_TICK_S)
+        return removed
 
     def remove_unchanged(self) -> None:
         """Leave on the disk only what the node has changed, for the stored run."""
         for target, mount in self._mounts.items():
             if mount.kind == "bind":
-                _remove_copies(mount.source, below(self._disk, target))
-        remove_unchanged(self._disk)
+                _remove_copies(mount.source, below(self.disk, target))
+        remove_unchanged(self.disk)
 
     def _fill_root(self) -> None:
         root, site = self._image.root, self._site
         left_out = {*self._installed, *self._mounts, f"/{FILLED}"}
-        _copy(root, self._disk, lambda path: path.removeprefix(root) in left_out)
-        os.chmod(self._disk, 0o755)  # noqa: S103 - every user must pass the root folder
+        _copy(root, self.disk, lambda path: path.removeprefix(root) in left_out)
+        os.chmod(self.disk, 0o755)  # noqa: S103 - every user must pass the root folder
         for name, text in (
             ("hosts", hosts_file(self._node, site.containers, site.addresses)),
             ("hostname", f"{self.container.names[0]}\n"),
             ("resolv.conf", RESOLV_CONF),
         ):
-            Path(_new_place(self._disk, f"/etc/{name}")).write_text(text, encoding="utf-8")
+            Path(_new_place(self.disk, f"/etc/{name}")).write_text(text, encoding="utf-8")
 
     def _make_output_folder(self) -> None:
         if self._output and not os.path.exists(self._output):
@@ -196,12 +168,12 @@ class NodeFiles:
             os.symlink(self._assertions, f"{self._output}/{OUTPUT_FILE}")
 
     def _fill_mount(self, target: str, mount: Mount) -> None:
-        place = _new_place(self._copies(mount) or self._disk, target)
+        place = _new_place(self._copies(mount) or self.disk, target)
         if mount.kind == "text":
             Path(place).write_text(mount.source, encoding="utf-8")
             return
         source = os.path.realpath(mount.source) if mount.kind == "bind" else self._content(mount)
-        own = (os.path.realpath(self._disk), os.path.realpath(self._beside))
+        own = (os.path.realpath(self.disk), os.path.realpath(self._beside))
 
         def is_ours(path: str) -> bool:
             return mount.kind == "bind" and (path in own or is_stored(Path(path)))
@@ -250,7 +222,7 @@ class NodeFiles:
             return below(site.data_of(mount.kept_by[0]), site.path_in(*mount.kept_by))
         if copies := self._copies(mount):
             return below(copies, target)
-        return site.data_of(self._node) + without_links(target, self._disk.__add__)
+        return site.data_of(self._node) + without_links(target, self.disk.__add__)
 
 
 def filled(

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from cluster.ledger import legible
 from cluster.masking.in_force import masked
 from cluster.systems.system import System
+from cluster.worlds.disks.container_changes import Changes, not_rebuilt
 from cluster.worlds.disks.crash_images.image_files import differences, read_image
 from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
@@ -24,7 +25,6 @@ from cluster.worlds.disks.mounted.power_disk import PowerDisk
 from cluster.worlds.disks.mounted.stream import Cut, Streamed, read_stream
 from cluster.worlds.disks.mounted.writeback import Writeback
 from cluster.worlds.disks.written_files import IN_FOLDER
-from cluster.worlds.images.container_changes import Changes, not_rebuilt
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.world import SystemWorld
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import pwd
+import stat
+import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -19,7 +21,7 @@ from cluster.worlds.disks.crash_images.image_files import write_image
 from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.file_tree import entries_below
-from cluster.worlds.images.node_files import NodeFiles
+from cluster.worlds.images.node_files import FILLED, NodeFiles
 from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.run_settings import RunSettings
 from cluster.worlds.system.client_programs import keep_assertions, keep_errors
@@ -30,6 +32,8 @@ from cluster.worlds.system.world import SystemWorld
 
 Membership = Literal["member", "changing", "out"]
 """A node that is joining or leaving is started, but need not serve. One that is out stays down."""
+_TICK_S = 0.02
+"""The times of files advance at least so often."""
 
 
 class CrashedNode(msgspec.Struct, frozen=True, kw_only=True):
@@ -159,9 +163,9 @@ class ResumedWorld(SystemWorld):
 
 def _restore_container(files: NodeFiles, node: CrashedNode, disk: Path) -> None:
     try:
-        files.keep_only(node.given, node.disk)
+        _keep_only_given(node, Path(files.disk))
     except FileNotFoundError as error:
-        lacking = os.path.relpath(error.filename, disk.resolve())
+        lacking = os.path.relpath(error.filename, files.disk)
         raise WorldFailed(
             f"the crash state needs /{lacking}, which its image and mounts no longer have; "
             "record anew with the scenario.toml of its run"
@@ -170,6 +174,29 @@ def _restore_container(files: NodeFiles, node: CrashedNode, disk: Path) -> None:
     write_image(replace(node.disk, modified_ns=times), str(disk))
     Path(files.changed).mkdir(exist_ok=True)
     write_image(node.folder, files.changed)
+
+
+def _keep_only_given(node: CrashedNode, disk: Path) -> None:
+    """Make a disk that was just filled ready for the files of a crash state. Only the given files
+    stay. They get their modes and owners.
+    """
+    state = node.disk
+    for path, found in reversed([*entries_below(disk)]):
+        name = os.path.relpath(path, disk)
+        if stat.S_ISDIR(found.st_mode):
+            if name not in state.folders:
+                Path(path).rmdir()
+        elif name not in node.given or not stat.S_ISREG(found.st_mode):
+            Path(path).unlink()
+    for name, mode in node.given.items():
+        file = disk / name
+        with suppress(OSError):  # without root all files are ours
+            os.chown(file, *state.owners[name])
+        file.chmod(mode & ~(stat.S_ISUID | stat.S_ISGID))
+        os.utime(file, ns=(state.modified_ns[name], state.modified_ns[name]))
+    if FILLED in node.given:
+        os.chown(disk / FILLED, -1, -1)  # its time of change must be the last
+        time.sleep(_TICK_S)
 
 
 def _give_to(user: str, folder: Path) -> None:

@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING
 from cluster.systems.compose import deployment
 from cluster.systems.compose.settings import is_spared
 from cluster.worlds.assertion_writes import MOUNTED_FILE
+from cluster.worlds.disks.container_changes import Changes
 from cluster.worlds.hosts.docker.further_command import FurtherCommand
 from cluster.worlds.hosts.docker.system_host import ContainerHost
 from cluster.worlds.hosts.docker.system_program import ContainerProgram
 from cluster.worlds.hosts.docker.writable_layer import changes_of, put_changes
 from cluster.worlds.hosts.namespaces.process import RunningProgram
-from cluster.worlds.images.container_changes import Changes
 from cluster.worlds.images.node_files import FILLED, NodeFiles, Site, filled
 from cluster.worlds.linux.limits import limit_open_files
 

@@ -21,8 +21,8 @@ from cluster.worlds.hosts.docker.network import gateway_for
 from cluster.worlds.hosts.docker.system_host import ContainerHost
 from cluster.worlds.hosts.docker.system_hosts import ContainerHosts
 from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace, join
+from cluster.worlds.hosts.namespaces.plain_host import PlainHost
 from cluster.worlds.hosts.namespaces.private_network import enter, resolving
-from cluster.worlds.hosts.plain_host import PlainHost
 from cluster.worlds.linux.short_path import same_path
 
 if TYPE_CHECKING:

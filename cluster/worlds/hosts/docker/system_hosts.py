@@ -38,7 +38,7 @@ from cluster.worlds.hosts.docker.holders import interface_of, start_holder
 from cluster.worlds.hosts.docker.network import SubnetBusy, make_fixed_network, make_network
 from cluster.worlds.hosts.docker.system_host import ContainerHost, Place
 from cluster.worlds.hosts.docker.waits import waiting_for_docker
-from cluster.worlds.hosts.recorded_folder import MOUNTS
+from cluster.worlds.hosts.namespaces.recorded_folder import MOUNTS
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.images.node_files import Site
 from cluster.worlds.linux.guard import Guard

@@ -31,10 +31,10 @@ from cluster.worlds.hosts.namespaces.namespaces import (
     join,
     mac_address_of,
 )
+from cluster.worlds.hosts.namespaces.plain_host import PlainHost
 from cluster.worlds.hosts.namespaces.private_network import enter, resolving
+from cluster.worlds.hosts.namespaces.recorded_folder import MOUNTS
 from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
-from cluster.worlds.hosts.plain_host import PlainHost
-from cluster.worlds.hosts.recorded_folder import MOUNTS
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.images.node_files import Site
 from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.worlds.assertion_writes import MOUNTED_FILE
+from cluster.worlds.disks.container_changes import Changes
+from cluster.worlds.disks.crash_images.image_files import read_image
 from cluster.worlds.disks.mounted.messages import LostWork
 from cluster.worlds.hosts.namespaces.host import IsolatedHost
 from cluster.worlds.hosts.namespaces.orders import BOOT_ID
 from cluster.worlds.hosts.namespaces.process import Program
-from cluster.worlds.images.container_changes import Changes
 from cluster.worlds.images.node_files import NodeFiles, Site, filled
 
 if TYPE_CHECKING:
@@ -34,7 +35,8 @@ class ImageHost(IsolatedHost):
 
     def container_changes(self) -> Changes:
         """Return what its container keeps beside the disk."""
-        return self.files.changed_programs()
+        Path(self.files.changed).mkdir(parents=True, exist_ok=True)
+        return Changes(read_image(self.files.changed), self.files.removed_programs())
 
     def expect_assertions(self) -> Path:
         return Path("/", MOUNTED_FILE)

@@ -44,8 +44,8 @@ from cluster.worlds.errors import (
 from cluster.worlds.file_tree import entries_below, is_folder
 from cluster.worlds.hosts.namespaces.process import RunningProgram
 from cluster.worlds.hosts.namespaces.program_clock import ProgramClock
+from cluster.worlds.hosts.namespaces.recorded_folder import RecordedFolder
 from cluster.worlds.hosts.namespaces.unprivileged import exists_here
-from cluster.worlds.hosts.recorded_folder import RecordedFolder
 from cluster.worlds.images.node_files import NodeFiles
 from cluster.worlds.linux.limits import limit_open_files
 from cluster.worlds.linux.process_tree import ProcessFacts, read_processes, victims_among

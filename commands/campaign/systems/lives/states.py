@@ -21,7 +21,7 @@ from cluster.worlds.disks.crash_images.crash_states import further_states, parti
 from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
-from cluster.worlds.hosts.recorded_folder import PASSED_ON
+from cluster.worlds.hosts.namespaces.recorded_folder import PASSED_ON
 from cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
 from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, Kind, Seen
 from commands.campaign.project.keeping import Used
