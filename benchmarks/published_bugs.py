@@ -41,6 +41,8 @@ class Failure:
     faults: str
     left_a_defragmentation: bool
     """Whether a crash has left the temporary database of one on a disk."""
+    logged: str
+    """What each node that a finding names has logged; of Vault, since its last start."""
 
     @property
     def lost_a_write(self) -> bool:
@@ -81,7 +83,7 @@ SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
         run.has_other_data and "grant" in run.faults and not run.left_a_defragmentation
     ),
     "Vault #31732": lambda run: (
-        "rejoin" in run.checkers and '"remove ' in run.faults and "removed" in run.words
+        "rejoin" in run.checkers and "has been removed from the HA cluster" in run.logged
     ),
     "Nomad #16640": lambda run: (
         "backups restored" in run.faults and bool(re.search("decrypt|no such key", run.words))
@@ -122,8 +124,7 @@ RELEASES = {
 """The folder of a release, and perhaps further words -> the words after --system, and its bugs."""
 
 CONTROLS = {
-    "etcd-3.4.9": ("etcd", ["etcd #10219", "etcd #11613"]),
-    "etcd-3.4.9 with logins": (WITH_LOGINS, ["etcd #11651"]),
+    "etcd-3.4.9 with logins": (WITH_LOGINS, ["etcd #10219", "etcd #11613", "etcd #11651"]),
     "nomad-1.9.7": (NOMAD, ["Nomad #16640"]),
     "etcd-3.4.23": ("etcd", ["etcd #14370", "etcd #13766", "etcd #14685"]),
     "postgresql-13.2": ("postgresql", ["PostgreSQL G2-item"]),
@@ -150,7 +151,10 @@ def failure_in(run: Path) -> Failure | None:
     faults += "\nsnapshots" if any(run.glob("nodes/*/data/dump")) else ""
     in_state = any(run.glob("state/**/db.tmp*"))
     is_struck = bool(re.search(r"arm-disk [^\"]*db\.tmp", faults))
-    return Failure(nodes, frozenset(checkers), words, faults, in_state or is_struck)
+    logs = [run / "nodes" / found.get("node", "") / "node.log" for found in results["evidence"]]
+    texts = [log.read_text(errors="replace") for log in logs if log.exists()]
+    starts = "".join(text.rpartition("Vault server started")[2] for text in texts)
+    return Failure(nodes, frozenset(checkers), words, faults, in_state or is_struck, starts)
 
 
 def search(

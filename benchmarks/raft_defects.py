@@ -51,7 +51,7 @@ def subject(defect: dict[str, Any]) -> tuple[object, ...]:
     words: list[object] = [EXAMPLE / defect["promise"]] if "promise" in defect else []
     words += ["--system", SOURCE / defect.get("system", "system.py"), "--world", "local"]
     for key, value in defect.get("options", {}).items():
-        words += ["-o", f"{key}={value}"]
+        words += ["-o", f"{key}={value if isinstance(value, str) else json.dumps(value)}"]
     return tuple(words)
 
 

@@ -24,7 +24,8 @@ SLOW_SYNC_MS, SLOW_JOIN_MS = 200, 12_000
 """A joiner with such a disk spends seconds on the log, and its timers meet each stage of that. The
 disk is healed in the end, since a store that syncs each entry would need minutes.
 """
-_MISSING_MS: Final = 4000
+_MISSING_MS: Final = 15_000
+"""A slow store needs so long for the operations that a joiner is to catch up on."""
 _SILENCE: Final = ("hold-clients", f"sleep {IDLE_MS}")
 _WRITES_AND_RESTART_OF_ALL: Final = ("await-writes 20", "await-work", "kill all", "await-work")
 
