@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.node_names import service_of
-from cluster.trace import Event, Fault, RoleChanged, Stopped, WorkLost, effective_ns
+from cluster.trace import Event, Fault, Restored, RoleChanged, Stopped, WorkLost, effective_ns
 from harness.checkers.trace_views import once_per_trace
 from reports.fault_spans import PairedFault, paired_faults
 from reports.finding_operations import Named
@@ -56,6 +56,14 @@ def leaders_between(since_ns: int, until_ns: int, trace: Sequence[Event]) -> lis
     led = [one for one in trace if isinstance(one, RoleChanged) and one.role == "leader"]
     before = {service_of(one.node): one for one in led if one.at_ns <= since_ns}
     return [*before.values(), *[one for one in led if since_ns < one.at_ns <= until_ns][-_LEADERS:]]
+
+
+def last_restore(node: str, until_ns: int, trace: Sequence[Event]) -> list[Event]:
+    """Return the last restore until then, on which all later data rests; that of `node`, if any."""
+    restores: list[Event] = [
+        one for one in trace if isinstance(one, Restored) and one.at_ns <= until_ns
+    ]
+    return ([one for one in restores if one.node == node] or restores)[-1:]
 
 
 def lost_work(events: Sequence[Event], since_ns: int, trace: Sequence[Event]) -> list[Event]:

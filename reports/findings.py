@@ -36,6 +36,7 @@ from reports.finding_context import Context
 from reports.finding_faults import (
     FAULTS_MAX,
     faults_in_time,
+    last_restore,
     leaders_between,
     lost_work,
     with_both_ends,
@@ -465,6 +466,7 @@ def _story(
         events += [*{id(one.begin): one.begin for one in ranked}.values()][:FAULTS_MAX]
         since_ns = min((one.invoked.time_ns for one in named), default=at_ns)
         events += leaders_between(since_ns, at_ns, trace)
+        events += last_restore(node, at_ns, trace)
         events += [] if found.get("is_stuck") else lost_work(events, known_ns, trace)
     words = with_both_ends([*events, *crashes], trace)
     shown = {id(event) for event in (*events, *crashes)}

@@ -14,6 +14,8 @@ from harness.checkers.run.restores import Restores, across_restores
 from harness.history.operation import Operation
 from harness.history.paired import pair
 from harness.history.restored import taken_back
+from reports.finding_context import Context
+from reports.findings import cards
 from workloads.acknowledged import Acknowledged
 from workloads.system_promises import PROMISES
 
@@ -70,6 +72,17 @@ def test_a_restored_counter_has_each_applied_increment_once(total, valid):
     calls = [(10, "add", 10), (110, "add", 100), (310, "read", None, total)]
 
     assert judged("counter", *calls).valid is valid
+
+
+def test_the_story_of_a_later_finding_has_the_restore():
+    """One line stands for all nodes."""
+    run = run_of(history((10, "write", ["k", 1]), (310, "read", ["k", None])))
+    verdict = across_restores(PROMISES["register"]["linearizable"]()).check(run)
+
+    [card] = cards(verdict.evidence, Context(history=run.history, trace=run.trace, system=True))
+
+    [line] = [line for line in card.lines if line.sign == "restored"]
+    assert line.text == "was wiped, and got the backup that n1 had saved"
 
 
 def test_a_restore_hides_no_stale_read_from_before_it():
