@@ -86,7 +86,7 @@ SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
         "rejoin" in run.checkers and "has been removed from the HA cluster" in run.logged
     ),
     "Nomad #16640": lambda run: (
-        "backups restored" in run.faults and bool(re.search("decrypt|no such key", run.words))
+        "restores tried" in run.faults and bool(re.search("decrypt|no such key", run.words))
     ),
     "etcd #17780": lambda run: (
         "compact" in run.faults

@@ -70,6 +70,8 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What a checker of data does when a backup is restored: it demands the writes in that, or none
     of the earlier ones, or it judges nothing that a restore takes back.
     """
+    kept_by_restore: tuple[str, ...] = ()
+    """The operations that stay done for it, such as a delivery that may be repeated."""
 
 
 DEFAULT_TRAITS: Final = Traits()

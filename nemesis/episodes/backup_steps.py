@@ -107,7 +107,8 @@ class BackupSteps:
     async def _has_applied_all(self, node: str) -> bool:
         """Return whether `node` has applied all that was acknowledged before this call.
 
-        Equal replicas show that. So does a further write at the leader; a follower may pass one on.
+        Equal replicas show that. So does a further write at the leader of all shards; a follower
+        may pass one on.
         """
         faults, world, clients = self._faults, self._world, self._clients
         if node not in faults.serving():
@@ -115,7 +116,7 @@ class BackupSteps:
         if self._replicas.compares(node) and faults.is_calm():
             await self._replicas.await_agreement()
             return self._replicas.compares(node)
-        if len(faults.members) > 1 and await faults.leader() != node:
+        if len(faults.members) > 1 and (await faults.leader() != node or faults.other_leaders):
             return False
         clients.count_from(world.now_ns())
         await faults.release()

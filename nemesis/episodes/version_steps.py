@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, cast
+from typing import Any, Final, cast
 
+from cluster.trace import Stopped
 from cluster.worlds.world import Versions
 from harness.checkers.run.episode_facts import DOWNGRADED, UPGRADED
 from nemesis.episodes.course import Course
@@ -45,7 +46,13 @@ class VersionSteps:
         if not changing:
             self._course.step.cannot_work("there is no further version for its nodes")
         for node in changing:
-            await self._faults.stop([node])
+            if not await self._stops_as_promised(node):
+                await self._faults.restore([node])
+                self._course.step.cannot_work(
+                    f"{node} did not stop cleanly in time, and keeps its version; "
+                    "raise stop_timeout_s, or set upgrades_after_crash"
+                )
+                return
             world.set_version(node, wanted[node])
             await self._faults.restore([node])
             self._course.saw(f"{node} runs {wanted[node]}", counted)
@@ -53,3 +60,14 @@ class VersionSteps:
             if self._course.is_stuck():
                 return
             await self._await_writes(WRITES)
+
+    async def _stops_as_promised(self, node: str) -> bool:
+        """Stop `node`, which is killed if that takes too long; return whether another version must
+        start on what is left.
+        """
+        world = cast("Any", self._faults.world)
+        began_ns = world.now_ns()
+        await self._faults.stop([node])
+        ends = [one for one in world.trace() if isinstance(one, Stopped) and one.at_ns >= began_ns]
+        was_killed = any((one.node, one.cause) == (node, "kill") for one in ends)
+        return not was_killed or world.system.upgrades_after_crash

@@ -161,6 +161,19 @@ def test_an_exact_upgrade_needs_no_keys(tmp_path):
     assert last == dict.fromkeys(("n1", "n2", "n3"), "new")
 
 
+@pytest.mark.long("variants")
+def test_a_node_that_is_killed_at_its_stop_timeout_keeps_its_version(tmp_path):
+    """The next version has not promised to start after a crash."""
+    deaf = """def launcher(self, node): return ['sh', '-c', 'trap "" TERM; exec "$@"', 'sh']"""
+    system = subclass(tmp_path, deaf, "upgrades_after_crash, stop_timeout_s = False, 0.5")
+
+    result = exact(tmp_path, system, value={"steps": ["upgrade n1", "await-calm"]}, versions=TWO)
+
+    assert result.valid == "unknown"
+    assert "n1 did not stop cleanly in time" in result.data["evidence"][0]["what"]
+    assert {version for version, *_ in result.data["versions"]["n1"]} == {"old"}
+
+
 @pytest.mark.long("bugs")
 def test_the_next_version_starts_on_the_crash_states_of_the_old_one(tmp_path):
     """This one cannot cope with half a snapshot, which no clean stop leaves."""

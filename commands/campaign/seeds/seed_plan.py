@@ -45,6 +45,7 @@ from nemesis.episodes.listed_faults import (
     FIRST_POWER_LOSS,
     LARGE_STATE,
     RESTORE,
+    UPGRADE,
     fault_of,
     needs_transfer,
 )
@@ -321,13 +322,20 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
 
 
 def _entries(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
-    """Return the first entry that is `due`, and each further one that still fits into `seconds`."""
+    """Return the first entry that is `due`, and each further one that still fits into `seconds`.
+
+    None follows the upgrade, since the old version is to get the faults. A restore comes early,
+    since it may take back the evidence of what earlier entries have lost.
+    """
     taken: list[str] = []
     for entry, cost_s in due.items():
         if cost_s <= seconds or not taken:
             taken.append(entry)
             seconds -= cost_s
-    return tuple(sorted(taken, key=lambda entry: fault_of(entry) is not FIRST_POWER_LOSS))
+            if fault_of(entry) is UPGRADE:
+                break
+    first = (FIRST_POWER_LOSS, RESTORE)
+    return tuple(sorted(taken, key=lambda entry: [fault_of(entry) is not one for one in first]))
 
 
 def _entry_seconds(plan: Scenario, system: System, place: Place) -> float:

@@ -49,14 +49,14 @@ def replication_checkers(
     if system.on_wiped_disk:
         demand, message = system.on_wiped_disk, system.wiped_disk_message
         checkers.append(Rollbacks(demand, message, limit_ns, WIPED))
+    is_durable = promises.get("bank") != "constant-total"
     if has_backups(type(system)):
-        checkers.append(Restores(nodes))
+        checkers.append(Restores(nodes, counts_transfers=is_durable))
     else:
         needs[RESTORED] = "save_backup"
     if "power" not in (*nemeses_in(system.faults), *run.nemeses):
         needs[SURVIVED] = "power in faults"
     elif is_replicated:
-        is_durable = promises.get("bank") != "constant-total"
         checkers.append(SyncedWrites(nodes, is_built_in=is_database, counts_transfers=is_durable))
     if (is_replicated or system.majority_serves) and len(nodes) > 2:
         timeout_ns = round(system.timeout_s * SECOND_NS)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.systems.services import stores_of
+from cluster.systems.services import further_nodes
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System, has_backups
 from harness.scenario import Scenario, workloads_in
@@ -22,7 +22,8 @@ def why_no_restore(scenario: Scenario, system: System) -> str:
         "the methods save_backup and restore_backup": not has_backups(type(system)),
         lacking: bool(lacking),
         "another world than ssh": scenario.world == "ssh",
-        "a system with one store": len(stores_of(system)) > 1,
+        # They are not wiped, so their data would stand in for that of the backup.
+        "a system without further services": bool(further_nodes(system)),
         f"other workloads than {', '.join(others)}": bool(others),
     }
     return next((f"that needs {words}" for words, holds in obstacles.items() if holds), "")

@@ -83,6 +83,7 @@ class TotalQueue:
         presumes="total-queue",
         ticks=(Tick("acknowledged messages arrived", "{queue_acknowledged:message}, none lost"),),
         is_about_crashes=True,
+        kept_by_restore=("dequeue", "drain"),
     )
 
     def __init__(self, *, redelivers: bool = False) -> None:

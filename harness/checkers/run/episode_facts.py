@@ -20,7 +20,7 @@ INSTALLS = "installs"
 """The field that lists the snapshots which nodes have got from their peers, each with its size."""
 INSTALLED, FILES_AWAITED = "snapshots installed", "files awaited"
 FIRST_FILES_LOST = "nodes that lost files of their first start"
-RESTORES, UPGRADED, DOWNGRADED = "backups restored", "nodes upgraded", "nodes downgraded"
+RESTORES, UPGRADED, DOWNGRADED = "restores tried", "nodes upgraded", "nodes downgraded"
 COUNTS = (
     *(INSTALLED, FILES_AWAITED, FIRST_FILES_LOST, RESTORES, UPGRADED, DOWNGRADED),
     *("crash points", "crashes at messages"),

@@ -11,7 +11,7 @@ from harness.checkers.checker import Checker, Run, Verdict, check_safely
 from harness.checkers.run.synced_writes import Loss, read_back
 from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Tick, Traits, traits_of
-from harness.history.joint import workload_of
+from harness.history.joint import plain_name, workload_of
 from harness.history.operation import NEMESIS
 from harness.history.restored import taken_back
 from harness.history.writes import is_acknowledged_write
@@ -52,7 +52,8 @@ class _AcrossRestores:
                 if verdict.valid is False:
                     return verdict
             since_ns = -1 if self.traits.after_restore == "begins anew" else restore.applied_ns
-            run = replace(run, history=taken_back(run.history, since_ns, restore.at_ns))
+            history = taken_back(run.history, since_ns, restore.at_ns, self.traits.kept_by_restore)
+            run = replace(run, history=history)
             last = restore
         return self._judged(run, last)
 
@@ -94,8 +95,11 @@ class Restores:
         ),
     )
 
-    def __init__(self, nodes: Sequence[str]) -> None:
-        self._nodes = nodes
+    def __init__(self, nodes: Sequence[str], *, counts_transfers: bool = True) -> None:
+        """Without `counts_transfers` the system promises just the total, which an empty backup
+        may have too.
+        """
+        self._nodes, self._counts_transfers = nodes, counts_transfers
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its tick."""
@@ -121,7 +125,8 @@ class Restores:
     def _read_back(self, restore: Restored, run: Run) -> int:
         by_workload = defaultdict(list)
         for one in taken_back(run.history, restore.applied_ns, restore.at_ns):
-            if one.process != NEMESIS and one.type in ("invoke", "ok"):
+            counts = self._counts_transfers or plain_name(one.f) != "transfer"
+            if counts and one.process != NEMESIS and one.type in ("invoke", "ok"):
                 by_workload[workload_of(one.f)].append(one)
         loss = Loss(restore.at_ns, {*self._nodes})
         return sum(read_back(events, [loss]) for events in by_workload.values())

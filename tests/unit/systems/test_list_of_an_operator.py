@@ -12,6 +12,7 @@ from commands.campaign.seeds.seed_plan import Place, plan_seed
 from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.faults import everyday_list
 from commands.campaign.systems.resolved_run import resolve
+from commands.campaign.systems.restorable import why_no_restore
 from commands.campaign.systems.went_through import left_out
 from harness.errors import UserMistake
 from harness.scenario import At, Drawn, FaultEntry, Scenario
@@ -112,6 +113,27 @@ def test_a_seed_with_a_promise_leaves_the_restore_to_another():
     plans = [plan_seed(one, resolve(one).system, set(), place) for one in (STORE, promise)]
 
     assert [RESTORE in plan.drawn.entries for plan in plans] == [True, False]
+
+
+def test_a_seed_begins_with_its_restore_and_ends_with_its_upgrade():
+    """Otherwise earlier losses could be taken back, and later faults would miss the old version."""
+    upgrade, versions = "system: upgrade after a whole life", replace(STORE, options=TWO)
+    due = dict.fromkeys(["system: burst", RESTORE, upgrade, "system: slow joiner"], 1)
+
+    plan = plan_seed(versions, resolve(versions).system, set(), Place(5, due=due))
+
+    assert plan.drawn.entries == (RESTORE, "system: burst", upgrade)
+
+
+def test_a_system_with_further_services_gets_no_restore(tmp_path):
+    """They keep their data, so a hook that restores nothing would pass."""
+    hooks = 'save_backup = [["true"]]\nrestore_backup = [["true"]]\n'
+    service = '[services.cache]\ncommand = ["db"]\nport = 7001\n'
+    kinds = [described(TOML + hooks + more, tmp_path / "db.toml") for more in ("", service)]
+
+    reasons = [why_no_restore(STORE, kind()) for kind in kinds]
+
+    assert reasons == ["", "that needs a system without further services"]
 
 
 @pytest.mark.parametrize(

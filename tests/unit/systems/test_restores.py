@@ -74,6 +74,26 @@ def test_a_restored_counter_has_each_applied_increment_once(total, valid):
     assert judged("counter", *calls).valid is valid
 
 
+@pytest.mark.parametrize(
+    ("later", "valid"), [([1, 2, 3, 4], True), ([3, 4], True), ([1, 2], False)]
+)
+def test_a_dequeue_after_the_backup_excuses_no_other_message(later, valid):
+    """Its own message may come again. An empty queue had none."""
+    calls = [(10 * one, "enqueue", one) for one in (1, 2, 3, 4)]
+    calls += [(110, "dequeue", None, 1), (120, "dequeue", None, 2), (130, "dequeue", None, None)]
+    calls += [(300 + 10 * one, "dequeue", None, one) for one in later]
+    checker = across_restores(PROMISES["queue"]["at-least-once"]())
+
+    assert checker.check(run_of(history(*calls))).valid is valid
+
+
+def test_a_dequeue_that_found_nothing_has_taken_nothing():
+    """With an unknown outcome it would explain any lost element."""
+    events = history((110, "dequeue", None, None), (120, "dequeue", None, 1))
+
+    assert [one.type for one in taken_back(events, APPLIED, RESTORED)[1::2]] == ["fail", "info"]
+
+
 def test_the_story_of_a_later_finding_has_the_restore():
     """One line stands for all nodes."""
     run = run_of(history((10, "write", ["k", 1]), (310, "read", ["k", None])))
@@ -150,6 +170,23 @@ def test_the_line_needs_old_data_that_was_read_new_writes_and_a_restart_of_all(
     found = Restores(NODES).check(run).facts
 
     assert {name: count for name, count in found.items() if count} == facts
+
+
+@pytest.mark.parametrize("counts_transfers", [True, False])
+def test_a_constant_total_proves_no_restore(counts_transfers):
+    """An empty backup has it too."""
+    transfer = {"from": 0, "to": 1, "amount": 5}
+    calls = [(10, "transfer", transfer), (310, "read", None, {0: 0, 1: 0})]
+    calls += [(320, "transfer", transfer), (340, "transfer", transfer)]
+    stops = [
+        Stopped(at_ns=330, node=node, incarnation=2, cause="kill", exit_code=-9, message="")
+        for node in NODES
+    ]
+    checker = Restores(NODES, counts_transfers=counts_transfers)
+
+    facts = checker.check(run_of(history(*calls), *stops)).facts
+
+    assert facts["restores_proven"] == counts_transfers
 
 
 def test_the_last_reads_do_not_wait_for_what_a_restore_has_taken_back():
