@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import signal
+import stat
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -109,3 +111,22 @@ def test_a_folder_that_became_a_link_is_restored_in_its_place(tmp_path, kept):
 
     assert (outside / "file").read_text() == "outside"
     assert (data / "folder/file").read_text() == "folder"
+
+
+def test_an_old_disk_has_its_hard_links_sockets_and_pipes(tmp_path):
+    """A store may check its links at each start."""
+    data = tmp_path / "data"
+    (data / "checkpoint").mkdir(parents=True)
+    (data / "snapshot").write_text("state")
+    (data / "checkpoint/snapshot").hardlink_to(data / "snapshot")
+    os.mkfifo(data / "pipe")
+    os.mknod(data / "admin.sock", stat.S_IFSOCK | 0o600)
+    tree = DirectoryTree(data, tmp_path / "kept")
+
+    tree.keep("")
+    tree.restore("")
+
+    assert (data / "checkpoint/snapshot").samefile(data / "snapshot")
+    assert (data / "snapshot").read_text() == "state"
+    assert (data / "pipe").is_fifo()
+    assert (data / "admin.sock").is_socket()

@@ -116,9 +116,23 @@ def _remove(path: Path) -> None:
 
 
 def _copy(source: Path, target: Path) -> None:
-    """Copy a file or directory with its owners and modes; overwrite what is at `target`."""
+    """Copy a file or directory with its owners, modes and hard links; overwrite what is at
+    `target`.
+    """
+    copies: dict[int, str] = {}
+
+    def copy_or_link(file: str, copy: str) -> None:
+        status = os.lstat(file)
+        if status.st_nlink > 1 and (first := copies.setdefault(status.st_ino, copy)) != copy:
+            Path(copy).unlink(missing_ok=True)
+            os.link(first, copy)
+        else:
+            _copy_file(file, copy)
+
     if is_folder(source):
-        shutil.copytree(source, target, symlinks=True, dirs_exist_ok=True, copy_function=_copy_file)
+        shutil.copytree(
+            source, target, symlinks=True, dirs_exist_ok=True, copy_function=copy_or_link
+        )
         _copy_owner(source, target)
         for path, status in entries_below(source):
             if not stat.S_ISREG(status.st_mode):

@@ -44,8 +44,16 @@ def data_blocks(descriptor: int) -> Iterator[tuple[int, bytes]]:
 
 
 def copy_file(source: str | Path, target: str | Path) -> None:
-    """Copy a file or link as `shutil.copy2` does; blocks of zeros become holes."""
-    if not stat.S_ISREG(os.lstat(source).st_mode):
+    """Copy a file, link, socket or named pipe with what `shutil.copy2` keeps; blocks of zeros
+    become holes.
+    """
+    mode = os.lstat(source).st_mode
+    if stat.S_ISSOCK(mode) or stat.S_ISFIFO(mode):  # they have only a name
+        Path(target).unlink(missing_ok=True)
+        os.mknod(target, mode)
+        shutil.copystat(source, target)
+        return
+    if not stat.S_ISREG(mode):
         shutil.copy2(source, target, follow_symlinks=False)
         return
     with Path(source).open("rb") as old, Path(target).open("wb") as new:

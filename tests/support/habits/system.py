@@ -131,6 +131,10 @@ class Habits(RaftStore):
             while not self._has_added(node, nodes):
                 time.sleep(0.1)
 
+    def remove_member(self, node, members):
+        # Followers may pass nothing on, and the node that is to leave may be their leader.
+        super().remove_member(node, [*members, node])
+
     def _has_added(self, node, nodes):
         with suppress(Fail, OSError):
             self.add_member(node, nodes)
