@@ -160,6 +160,7 @@ class Service(ABC):
         """Let an optional method that is None be that of a service which never had it."""
         super().__init_subclass__(**more)
         ours = [base for base in cls.__mro__[1:] if base.__module__ == __name__]
+        # An abstract method is not optional, so None must not stand in for it.
         for base in ours:
             for name in vars(base).keys() - vars(ours[0])["__abstractmethods__"]:
                 usual = getattr(base, name, None)

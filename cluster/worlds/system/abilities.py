@@ -25,8 +25,15 @@ _ABILITIES = {
 }
 _LACKING = {
     "ssh": frozenset(
-        {"backups", "disk-ledger", "file-faults", "member-hooks", "old-disks", "process-kills"}
-        | {"wipes"}
+        {
+            "backups",
+            "disk-ledger",
+            "file-faults",
+            "member-hooks",
+            "old-disks",
+            "process-kills",
+            "wipes",
+        }
     )
 }
 """World -> what it cannot do."""

@@ -10,6 +10,7 @@ import os
 import shutil
 from abc import abstractmethod
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from pathlib import Path
 
 from cluster.node_names import OWN
@@ -32,7 +33,7 @@ class Backups(Recovery):
         slot, path = self._slots[node], _path(self._slots[node])
 
         async def save() -> str:
-            await asyncio.to_thread(_clear, path)
+            await asyncio.to_thread(self._clear, slot)
             return await self._try("save_backup", slot)
 
         if error := await self._until_it_works(save, limit_ns / 1e9):
@@ -53,6 +54,7 @@ class Backups(Recovery):
             await self._empty_disk(slot.node.name)
             slot.node.rejoined = False
             if slot.node.name != saved_at:
+                await asyncio.to_thread(self._clear, slot)
                 await asyncio.to_thread(_copy, _path(self._slots[saved_at]), _path(slot))
         if self.system.restores_online:
             await self._start_as_new()
@@ -74,6 +76,17 @@ class Backups(Recovery):
     @abstractmethod
     async def _start_as_new(self) -> None:
         """Prepare, start and set up the wiped nodes, which only the whole world can do."""
+
+    def _clear(self, slot: NodeSlot) -> None:
+        """Leave an empty folder for the backup, into which the user of the node can write."""
+        folder = _path(slot).parent
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir(parents=True)
+        folder.parent.chmod(0o755)
+        folder.chmod(0o777 if self.name == "docker" else 0o755)  # only an image knows its user
+        if slot.service.user:
+            with suppress(OSError, LookupError):  # a user namespace has no other users
+                shutil.chown(folder, slot.service.user)
 
     async def _restore_online(self) -> str:
         leaders = await self._leaderships[OWN].leaders()
@@ -113,14 +126,6 @@ def _shown(node: str) -> str:
     return f"{Path('nodes', node, _IN_FOLDER)} of this run"
 
 
-def _clear(path: Path) -> None:
-    """Leave an empty folder around `path`, into which the user of the node can write."""
-    shutil.rmtree(path.parent, ignore_errors=True)
-    path.parent.mkdir(parents=True)
-    path.parent.parent.chmod(0o755)
-    path.parent.chmod(0o777)
-
-
 def _has_bytes(path: Path) -> bool:
     if path.is_dir():
         return any(status.st_size for _, status in files_below(path))
@@ -129,7 +134,6 @@ def _has_bytes(path: Path) -> bool:
 
 def _copy(source: Path, target: Path) -> None:
     """A tool may have made its backup readable only to its owner."""
-    _clear(target)
     shutil.copytree(source.parent, target.parent, symlinks=True, dirs_exist_ok=True)
     owner = source.stat()
     if target.stat().st_uid != owner.st_uid:

@@ -70,7 +70,8 @@ def check_services(system: System, scenario: Scenario) -> None:
         for what, service, role in _aims(fault):
             if service not in services_of(system):
                 continue
-            if what in _OF_OPERATORS and (what, fault.f) != ("wipe", "wipe"):
+            is_exact_wipe = what == fault.f == "wipe"  # unlike the step, it only empties a disk
+            if what in _OF_OPERATORS and not is_exact_wipe:
                 raise UserMistake(
                     f"{what} is for the system's own nodes, not for those of {service}"
                 )

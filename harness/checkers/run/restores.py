@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from cluster.trace import Restored, Stopped
 from harness.checkers.checker import Checker, Run, Verdict, check_safely
+from harness.checkers.finding import STIMULUS, Finding
 from harness.checkers.run.synced_writes import Loss, read_back
 from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Tick, Traits, traits_of
@@ -45,23 +46,35 @@ class _AcrossRestores:
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
         last: Restored | None = None
+        doubts: list[dict[str, Any]] = []
         for restore in _restores(run):
             if self.traits.judges_part:
                 before = [one for one in run.history if one.time_ns <= restore.began_ns]
                 verdict = self._judged(replace(run, history=before, is_cut_off=True), last)
                 if verdict.valid is False:
                     return verdict
+                if verdict.valid is not True:
+                    doubts += filter(_is_doubt, verdict.evidence)
             since_ns = -1 if self.traits.after_restore == "begins anew" else restore.applied_ns
             history = taken_back(run.history, since_ns, restore.at_ns, self.traits.kept_by_restore)
             run = replace(run, history=history)
             last = restore
-        return self._judged(run, last)
+        verdict = self._judged(run, last)
+        if doubts and verdict.valid is not False:
+            return replace(verdict, valid="unknown", evidence=[*doubts, *verdict.evidence])
+        return verdict
 
     def _judged(self, run: Run, after: Restored | None) -> Verdict:
         verdict = check_safely(self._checker, run)
         if after is None or verdict.valid is not False:
             return verdict
         return replace(verdict, evidence=[_after(after, found) for found in verdict.evidence])
+
+
+def _is_doubt(evidence: dict[str, Any]) -> bool:
+    """Return whether a violation may have gone unseen. That a part shows too little is usual."""
+    found = Finding.of(evidence)
+    return found.blocks_pass or found.invariant not in ("", STIMULUS)
 
 
 def _after(restore: Restored, found: dict[str, Any]) -> dict[str, Any]:

@@ -42,6 +42,7 @@ def test_one_seed_of_a_search_begins_with_the_entry_and_only_that_one_distrusts(
     (seed,) = [one for one in seeds if ENTRY in one.drawn.entries]
     assert seed.drawn.entries[0] == ENTRY
     assert (seed is seeds[0]) == (world == "local")
+    assert seed in seeds[:60]
     assert any(one.drawn.is_repeat for one in seeds)
     assert [one for one in seeds if untrusted_nodes(resolve(one))] == [seed]
 

@@ -7,10 +7,12 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.trace import Restored, Stopped
-from harness.checkers.checker import Run
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import finding
 from harness.checkers.objects.fenced_lock import FencedLock
 from harness.checkers.objects.revisions import Revisions
 from harness.checkers.run.restores import Restores, across_restores
+from harness.checkers.traits import Traits
 from harness.history.operation import Operation
 from harness.history.paired import pair
 from harness.history.restored import taken_back
@@ -117,6 +119,25 @@ def test_a_restore_hides_no_stale_read_from_before_it():
 
     assert verdict.valid is False
     assert "circumstances" not in verdict.evidence[0]
+
+
+@pytest.mark.parametrize(
+    ("invariant", "valid"), [("time-limit", "unknown"), (None, "unknown"), ("stimulus", True)]
+)
+def test_a_checker_that_gives_up_or_fails_before_a_restore_gives_no_pass(invariant, valid):
+    """The restore takes back what it would have found. A part may show too little, though."""
+
+    class GivesUp:
+        name, traits = "data", Traits(promise="data", judges_part=True)
+
+        def check(self, run):
+            if not run.is_cut_off:
+                return Verdict(valid=True)
+            if invariant is None:
+                raise RecursionError
+            return Verdict(valid="unknown", evidence=[finding(self.name, invariant, "not judged")])
+
+    assert across_restores(GivesUp()).check(run_of([])).valid == valid
 
 
 def test_a_write_after_the_restore_must_stay():
