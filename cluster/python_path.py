@@ -9,6 +9,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from types import ModuleType
 
 _NAME, _HIDDEN = "PYTHONPATH", "REPRISE_HIDDEN_PYTHONPATH"
 
@@ -19,14 +20,17 @@ def restore_python_path() -> None:
         os.environ[_NAME] = os.environ.pop(_HIDDEN)
 
 
-def module_path() -> str:
+def module_path(package: ModuleType | None = None) -> str:
     """Return a PYTHONPATH with which ``python -m cluster...`` finds these packages, not others of
     their names. Of the present one it has only the folders from which this process imports.
+
+    A `package` in ``cluster`` chooses the copy of them: a bisection imports that of a commit.
     """
     folders = filter(None, os.environ.get(_NAME, "").split(os.pathsep))
     # Python makes these folders absolute without following links, as `Path.resolve` would.
     used = [folder for folder in folders if os.path.abspath(folder) in sys.path]  # noqa: PTH100
-    return os.pathsep.join([str(Path(__file__).parent.parent), *used])
+    in_cluster = Path(package.__path__[0] if package else __file__)
+    return os.pathsep.join([str(in_cluster.parent.parent), *used])
 
 
 @contextmanager

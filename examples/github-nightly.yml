@@ -24,6 +24,8 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0  # a night bisects the commits since the last one
       - uses: actions/setup-python@v6
         with:
           python-version: "3.12"
@@ -63,7 +65,8 @@ jobs:
           mkdir -p store/memory
           printf 'This night begins with an empty list of bugs.\n\n' >> "$GITHUB_STEP_SUMMARY"
       - name: The night
-        run: reprise nightly night.toml --store store  # the plan's `build` builds your program
+        # The plan's `build` builds your program. A cancelled job signals only the step's own process, hence `exec`.
+        run: exec reprise nightly night.toml --store store
         timeout-minutes: 110
       - uses: actions/cache/save@v6
         if: always() && steps.memory.outcome == 'success'  # above all when the night has failed

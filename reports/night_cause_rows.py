@@ -31,10 +31,12 @@ from harness.fault_names import (
     shown_step,
 )
 from harness.manual import IN_CHECKOUT
+from harness.records.bisection import Bisection
 from harness.records.changes import Changes
 from harness.records.crash_causes import read_cause
 from harness.records.explanation import read_explanation
 from harness.records.failure_cause import signatures_of
+from harness.records.night_bisections import read_bisection
 from harness.records.night_causes import (
     FAILING,
     MARKS_KEPT,
@@ -54,8 +56,10 @@ from harness.records.project import read_project
 from harness.records.shrunk import TEST_FILE, shrunk_for
 from harness.store import RunFolder
 from reports.findings import Line
+from reports.guilt import cure_lines, without_commit
 from reports.key_steps import key_steps
 from reports.loading import read_run, write_report
+from reports.night_cards import CardFacts, first_of_cards
 from reports.verdicts import planted_bug, portable_command, shrink_command
 from reports.wording import counted, start_phrase
 
@@ -112,6 +116,23 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     test: str = ""
     commands: dict[str, str] = {}
     story: Story = Story()
+    bisection: Bisection | None = None
+    not_bisected: str = ""
+    """Why a cause that fails the night has no `bisection`."""
+    card: str = ""
+    """The `id` of the cause that leads its card, see `reports.night_cards`."""
+
+    @property
+    def leads_card(self) -> bool:
+        """Whether it is the first cause of its bug. Earlier releases stored no cards."""
+        return self.card in ("", self.id)
+
+    @property
+    def why_no_commit(self) -> str:
+        """Sentences that say why no commit is blamed; empty if one is, or nobody has looked."""
+        if self.bisection:
+            return "" if self.bisection.commit else without_commit(self.bisection)
+        return self.not_bisected and f"It was not bisected: {self.not_bisected}."
 
     @staticmethod
     def day(night: str) -> str:
@@ -149,6 +170,9 @@ def cause_rows(plan: NightPlan, night: NightFolder, *, is_portable: bool) -> lis
     rows = []
     for cause in sorted(memory.causes, key=lambda one: PROMISES.index(one.example.promise)):
         row = _row(cause, memory, night.path.name, steps.get(cause.entry))
+        kept = read_bisection(night.store, plan.name, cause)
+        if row.fails_night or (kept.result and kept.result.commit):
+            row = replace(row, bisection=kept.result, not_bisected=kept.reason)
         if cause.example.run and not row.is_history:
             # Of a run that is gone or damaged, the row shows what the memory has.
             with suppress(HarnessError, OSError):
@@ -158,9 +182,11 @@ def cause_rows(plan: NightPlan, night: NightFolder, *, is_portable: bool) -> lis
         if row.report and not is_portable:
             row = replace(row, report=str(night.store / row.report))
         rows.append(row)
-    return sorted(
-        rows, key=lambda row: (row.is_history, not row.fails_night, STATES.index(row.state))
-    )
+    rows.sort(key=lambda row: (row.is_history, not row.fails_night, STATES.index(row.state)))
+    leaders = first_of_cards([_card_facts(row, night.store) for row in rows])
+    rows = [replace(row, card=leaders[row.id]) for row in rows]
+    cards = [*dict.fromkeys(row.card for row in rows)]
+    return sorted(rows, key=lambda row: (cards.index(row.card), not row.leads_card))
 
 
 def causes_phrase(causes: Sequence[CauseRow], noun: str = "") -> str:
@@ -179,21 +205,47 @@ def causes_phrase(causes: Sequence[CauseRow], noun: str = "") -> str:
     return ", ".join(parts)
 
 
-def cause_lines(cause: CauseRow) -> list[str]:
-    """Return the text below the signature of a cause."""
+def cause_lines(cause: CauseRow, others: Sequence[CauseRow] = ()) -> list[str]:
+    """Return the text below the signatures of a cause and of the `others` on its card."""
     lines = [cause.what, f"in {cause.entry}; {cause.since}; rate: {', '.join(cause.rates)}"]
     lines += [cause.status] if cause.status else []
     lines += [f"last good commit: {cause.good_commit[:7]}"] if cause.good_commit else []
-    commits = cause.changes.commits if cause.changes and cause.state != "open" else ()
-    lines += [f"  since then: {one.id[:7]} {one.subject}" for one in commits[:_COMMITS_SHOWN]]
-    lines += ["  and more commits on the page"] if commits[_COMMITS_SHOWN:] else []
     if cause.state != "fixed":
+        lines += _commit_lines(cause)
         lines += [f"it leads to: {consequence.words}" for consequence in cause.consequences]
         lines += [f"{name}: {command}" for name, command in cause.commands.items()]
         lines += [f"report: {cause.report}"] if cause.report else []
-    if cause.fails_night:
-        lines += [f"to accept it, add to {cause.accept_file}: {one}" for one in cause.accept_lines]
+    for one in (cause, *others) if cause.fails_night else ():
+        lines += [f"to accept it, add to {one.accept_file}: {line}" for line in one.accept_lines]
     return [" ".join(line.splitlines()) for line in lines]
+
+
+def _commit_lines(cause: CauseRow) -> list[str]:
+    """Return the guilty change, or else the commits that may have it."""
+    result = cause.bisection
+    if result and result.commit:
+        guilty = f"{result.commit[:7]} {result.candidates[result.commit]}"
+        hunks = cure_lines(result.cure) if result.cure else []
+        return [f"  guilty commit since then: {guilty}", *(f"  {line}" for line in hunks)]
+    lines = [cause.why_no_commit] if cause.why_no_commit else []
+    commits = [*result.candidates.items()] if result else []
+    is_older = result is not None and result.end == "already there"
+    if cause.changes and cause.state != "open" and not (commits or is_older):
+        commits = [(one.id, one.subject) for one in cause.changes.commits]
+    lines += [f"  since then: {one[:7]} {subject}" for one, subject in commits[:_COMMITS_SHOWN]]
+    lines += ["  and more commits on the page"] if commits[_COMMITS_SHOWN:] else []
+    return [*lines, cause.changes.remark] if cause.changes and cause.changes.remark else lines
+
+
+def _card_facts(row: CauseRow, store: Path) -> CardFacts:
+    signatures: Sequence[str] = ()
+    if row.fails_night and row.run:
+        with suppress(HarnessError, OSError):  # an exploration has no such run
+            signatures = signatures_of(RunFolder(store / row.run).read_results())
+    section = (row.is_history, row.fails_night, row.state if not row.fails_night else "")
+    return CardFacts(
+        row.id, section, row.bisection, {digest([row.entry, one]) for one in signatures}
+    )
 
 
 def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> CauseRow:
@@ -343,10 +395,9 @@ def _commands(cause: KnownCause, run: RunFolder, build: str, *, is_shrunk: bool)
     if not is_shrunk:
         commands["shrink"] = ["shrink", *which]
     project = read_project(run.path) if results.system else None
-    is_simulated_cluster = not results.system and results.world == "sim"
-    if is_simulated_cluster:
+    if not results.system and results.world == "sim":
         commands["debug"] = ["replay", *which, "--debug"]
-    is_ours = is_simulated_cluster and IN_CHECKOUT  # its commits are those of the checkout
+    is_ours = not results.system and IN_CHECKOUT  # its commits are those of the checkout
     if cause.state in FAILING and cause.last_seen.commit.id and (project or is_ours):
         good, bad = cause.good_commit[:12] or "REV", cause.last_seen.commit.id[:12]
         commands["bisect"] = ["bisect", *which, "--good", good, "--bad", bad]

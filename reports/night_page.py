@@ -244,20 +244,27 @@ def render_summary(view: NightView, index: Path, *, is_portable: bool = True) ->
             report = f"{_in_store(run)}/report.html" if is_portable else run.report
             below += [f"reproduce: {command}", f"report: {report}"]
         lines += [f"{'':<14}{line}" for line in below]
-    if view.causes:
-        lines.append(f"causes: {causes_phrase(view.causes)}")
-    # The line above counts the accepted causes, and the page has their details.
-    listed = [one for one in view.causes if not one.is_history and one.state != "accepted"]
-    for number, cause in enumerate(listed):
-        if number == _DETAILED_MAX:
-            lines.append("  the page has the details of these:")
-        state = cause.state.upper() if cause.fails_night else cause.state
-        lines.append(f"  {state:<10}  {cause.signature}")
-        if number < _DETAILED_MAX:
-            lines += [f"{'':<14}{line}" for line in cause_lines(cause)]
+    lines += _summary_of_causes(view) if view.causes else []
     lines += [f"  commit: {commit.words} {commit.subject}" for commit in view.commits]
+    lines += [f"  no commit: {reason}" for reason in view.why_no_commits]
     code = f"  code:  {code_version.environment()['code']}"
     return printable("\n".join([*lines, code, f"  index: {index}", ""]))
+
+
+def _summary_of_causes(view: NightView) -> list[str]:
+    lines = [f"causes: {causes_phrase(view.causes)}"]
+    # The line above counts the accepted causes, and the page has their details.
+    listed = [one for one in view.causes if not one.is_history and one.state != "accepted"]
+    for number, first in enumerate(one for one in listed if one.leads_card):
+        if number == _DETAILED_MAX:
+            lines.append("  the page has the details of these:")
+        others = [one for one in listed if one.card == first.id and one is not first]
+        for cause in (first, *others):
+            state = cause.state.upper() if cause.fails_night else cause.state
+            lines.append(f"  {state:<10}  {cause.signature}")
+        if number < _DETAILED_MAX:
+            lines += [f"{'':<14}{line}" for line in cause_lines(first, others)]
+    return lines
 
 
 def _in_store(run: RunLine) -> str:
@@ -278,6 +285,7 @@ def _results(view: NightView, night: NightFolder) -> dict[str, Any]:
         "junit": str(night.junit),
         "entries": [_entry(row) for row in view.rows],
         "commits": view.commits,
+        "why_no_commits": view.why_no_commits,
         "causes": view.causes,
     }
 

@@ -81,6 +81,8 @@ class NightView(msgspec.Struct, frozen=True, kw_only=True):
     causes: tuple[CauseRow, ...] = ()
     commits: tuple[Commit, ...] = ()
     """Those of the user's project; entries may test several repositories."""
+    why_no_commits: tuple[str, ...] = ()
+    """Of the entries that have none."""
 
 
 def night_view(
@@ -103,13 +105,16 @@ def night_view(
     return NightView(
         name=plan.name,
         started=started,
-        seed=progress.began_s,
+        seed=progress.seed,
         ended=progress.ended,
         rows=tuple(sorted(rows, key=lambda row: (not row.new, GRADES.index(row.grade)))),
         counts={one: counts[one] for one in GRADES if counts[one]},
         past=shown,
         causes=tuple(causes),
         commits=tuple(dict.fromkeys(step.commit for step in plan.steps if step.commit.id)),
+        why_no_commits=tuple(
+            dict.fromkeys(filter(None, (one.why_no_commit for one in plan.steps)))
+        ),
     )
 
 

@@ -40,6 +40,7 @@ from reports.facts import idle_facts_of_raft, single_facts, tables
 from reports.fault_counts import faults_phrase
 from reports.findings import Card, Context, cards
 from reports.guarantees import guarantees, of_all_seeds
+from reports.guilt import cure_sentence
 from reports.incidents import Incident, accepted_phrase, excused_checkers, findings_of, incidents
 from reports.merged_logs import logged_lines, merged_logs, with_time_of_line
 from reports.node_log import NodeLog
@@ -245,7 +246,7 @@ def environment() -> Environment:
         lstrip_blocks=True,
         keep_trailing_newline=True,
     )
-    phrases = (accepted_phrase, options_phrase, time_phrase, version_phrase)
+    phrases = (accepted_phrase, options_phrase, time_phrase, version_phrase, cure_sentence)
     for words in (after_meaning, badge_of, counted, signature_of, summary, verdict_word, *phrases):
         templates.filters[words.__name__] = words
     return templates

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import time
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -14,10 +15,10 @@ from commands.cli.find_run import StoredPath, cause_option
 from commands.cli.help_page import Command
 from commands.cli.options import host_options, jobs_option, output_options, reach_from, store_option
 from commands.cli.parameter_types import DURATION
+from harness.errors import UserMistake
 
 if TYPE_CHECKING:
-    from commands.campaign.bisect.bisection import Bisection
-    from commands.campaign.bisect.rules import TestedCommit
+    from harness.records.bisection import Bisection, Cure
 
 _CANDIDATES_SHOWN: Final = 10
 _HEADLINES: Final = {
@@ -41,7 +42,7 @@ _OF_REFERENCE_CLUSTER: Final = {
     name="bisect",
     cls=Command,
     example='bisect store/latest --good v1.4 --build "make -j4"',
-    common="--good --bad --build --budget",
+    common="--good --bad --build --hunks --budget",
 )
 @click.argument("run", type=StoredPath(path_type=Path))
 @click.option("--good", metavar="REV", required=True, help="A commit without the bug.")
@@ -52,6 +53,9 @@ _OF_REFERENCE_CLUSTER: Final = {
     default="",
     help="The shell command that builds your program in a clean checkout, as you would type it in "
     "the current folder.",
+)
+@click.option(
+    "--hunks", is_flag=True, help="Also find the hunks of that commit, by reverting parts of it."
 )
 @click.option("--budget", "budget_s", type=DURATION, help="Stop after this time (default: never).")
 @cause_option
@@ -68,41 +72,48 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
 
     \b
     The exit code says whether a commit was found:
-      0    one commit
+      0    one commit; with --hunks, also its hunks
       2    several or none
     """  # noqa: D301 - click needs the backspace itself
     import msgspec
 
-    from commands.campaign.bisect.job import bisect_run
+    from commands.campaign.bisect.job import Order, bisect_run
     from commands.campaign.run.places import ignore
+    from commands.campaign.run.replay import failure_of
     from commands.campaign.subjects.catalogue import subject_of_run
     from commands.cli.output import print_json
     from harness.store import open_run
 
-    cause, result, logs = bisect_run(
-        run,
-        signature=values["cause"] or "",
+    folder = open_run(run)
+    cause = failure_of(folder, "bisect", UserMistake, values["cause"] or "")
+    order = Order(
+        run=folder,
+        cause=cause,
         revisions=(values["good"], values["bad"]),
+        here=Path.cwd(),
         build=values["build"],
-        budget_s=budget_s,
+        with_hunks=values["hunks"],
+        end_s=time.monotonic() + (budget_s or math.inf),
         jobs=values["jobs"],
         reach=reach_from(values),
         say=ignore if quiet else partial(click.echo, err=True),
     )
-    headlines = _HEADLINES | (
-        _OF_REFERENCE_CLUSTER if subject_of_run(open_run(run)).own_code else {}
-    )
+    result, logs = bisect_run(order)
+    headlines = _HEADLINES | (_OF_REFERENCE_CLUSTER if subject_of_run(folder).own_code else {})
     if not (json and quiet):
         click.echo(
             "\n".join([cause.signature.words, *_lines(result, headlines), f"  logs: {logs}"])
         )
     if json:
         print_json({**msgspec.to_builtins(result), "cause": msgspec.to_builtins(cause)})
-    return {"found": Exit.VALID, "interrupted": Exit.INTERRUPTED}.get(result.end, Exit.UNKNOWN)
+    end = (result.cure or result).end
+    return {"found": Exit.VALID, "interrupted": Exit.INTERRUPTED}.get(end, Exit.UNKNOWN)
 
 
 def _lines(result: Bisection, headlines: dict[str, str]) -> list[str]:
-    lines = [f"  {step.mark:4} {step.commit[:12]}  {_reason(step)}" for step in result.tested]
+    from reports.guilt import runs_phrase
+
+    lines = [f"  {step.mark:4} {step.commit[:12]}  {runs_phrase(step)}" for step in result.tested]
     lines.append(headlines[result.end])
     candidates = [f"  {commit[:12]} {subject}" for commit, subject in result.candidates.items()]
     if candidates and result.end in ("budget", "interrupted"):
@@ -117,22 +128,16 @@ def _lines(result: Bisection, headlines: dict[str, str]) -> list[str]:
         )
     elif candidates:
         lines.append("  not sure: no commit was shown to be good, so it may be older")
-    return lines
+    return [*lines, *(_hunk_lines(result.cure) if result.cure else ())]
 
 
-def _reason(tested: TestedCommit) -> str:
-    runs = tested.runs
-    parts = [f"shown by {runs.hits} of {runs.total} runs"] if runs.total else []
-    if runs.with_fewer_faults:
-        parts.append(f"{runs.with_fewer_faults} missed a fault or crash point")
-    if runs.without_rule:
-        parts.append(f"{runs.without_rule} did not evaluate the rule")
-    if runs.masked:
-        parts.append(f"{runs.masked} failed for another cause")
-    if runs.similar and tested.mark == "skip":
-        parts.append(f"it may be the same bug in other words: {runs.similar}")
-    if runs.unknown:
-        parts.append(f"{runs.unknown} proved nothing")
-    if runs.by_own_harness:
-        parts.append("in its own harness, because today's cannot run it")
-    return "; ".join([*parts, runs.error] if runs.error else parts)
+def _hunk_lines(cure: Cure) -> list[str]:
+    from harness.history.shown import printable
+    from reports.guilt import cure_sentence, hunk_phrase
+
+    lines = []
+    for hunk in cure.hunks if cure.end == "found" else ():
+        lines.append(f"guilty hunk: {hunk_phrase(hunk)}")
+        lines += [f"  {line.sign} {line.text}" for line in hunk.lines]
+        lines += [f"  and {hunk.more_lines:,} more lines"] if hunk.more_lines else []
+    return [*map(printable, lines), cure_sentence(cure)]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import warnings
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
 from difflib import SequenceMatcher
@@ -12,6 +13,7 @@ import msgspec
 
 _CONTEXT: Final = 3
 _LINES_MAX: Final = 60
+_LINE_MAX: Final = 200
 
 
 class ChangedFiles(msgspec.Struct, frozen=True):
@@ -40,6 +42,16 @@ class Hunk(msgspec.Struct, frozen=True, kw_only=True):
     lines: tuple[ChangedLine, ...]
     more_lines: int
     is_executed: bool
+    first: int = 0
+    count: int = 0
+    """Of a guilty hunk: its lines in `commit`. If it has only removed some, `first` is the line
+    after them. Both are 0 if it is the whole file.
+    """
+
+    @property
+    def place(self) -> str:
+        """The file, and the first line if that is known."""
+        return f"{self.file}:{self.first}" if self.first else self.file
 
 
 class Changes(msgspec.Struct, frozen=True, kw_only=True):
@@ -88,6 +100,57 @@ def hunks_of(
         )
 
 
+def hunk_between(
+    file: str, commit: str, old: tuple[Sequence[str], range], new: tuple[Sequence[str], range]
+) -> Hunk:
+    """Return the hunk of `commit` in which a range of lines has replaced another."""
+    (before, removed), (after, added) = old, new
+
+    def numbered(sign: Literal["+", " "], start: int, stop: int) -> list[ChangedLine]:
+        places = range(max(0, start), min(len(after), stop))
+        return [ChangedLine(sign, place + 1, after[place][:_LINE_MAX]) for place in places]
+
+    lines = [
+        *numbered(" ", added.start - _CONTEXT, added.start),
+        *(ChangedLine("-", 0, before[place][:_LINE_MAX]) for place in removed),
+        *numbered("+", added.start, added.stop),
+        *numbered(" ", added.stop, added.stop + _CONTEXT),
+    ]
+    functions = _functions_by_line("\n".join(after)) if file.endswith(".py") else {}
+    numbers = [place + 1 for place in added] or [added.start]
+    return Hunk(
+        file=file,
+        function=", ".join(dict.fromkeys(filter(None, map(functions.get, numbers)))),
+        commit=commit,
+        lines=tuple(lines[:_LINES_MAX]),
+        more_lines=len(lines[_LINES_MAX:]),
+        is_executed=False,
+        first=added.start + 1 if lines else 0,
+        count=len(added),
+    )
+
+
+def lines_today(hunk: Hunk, then: str, today: str) -> set[int]:
+    """Return the lines of today's file that stand for a guilty hunk of the file as it was `then`.
+
+    A line that is gone cannot run, so the code beside it stands for it.
+    """
+    before, after = then.split("\n"), today.split("\n")
+    code = _code(before)
+    wanted = {*range(hunk.first, hunk.first + hunk.count)}.intersection(code)
+    if not wanted:
+        place = bisect_right(code, hunk.first - 1)
+        wanted = {*code[max(0, place - 1) : place + 1]} if hunk.first else {*code}
+    found: set[int] = set()
+    for kind, old_first, old_end, first, end in SequenceMatcher(None, before, after).get_opcodes():
+        own = wanted.intersection(range(old_first + 1, old_end + 1))
+        if kind == "equal" or old_end - old_first == end - first:
+            found |= {number - old_first + first for number in own}
+        elif own:
+            found |= {*range(first + 1, end + 1)}
+    return found
+
+
 def _code(lines: Sequence[str]) -> list[int]:
     """Return the numbers of the lines that are neither blank nor comments."""
     return [number for number, line in enumerate(lines, 1) if line.strip()[:1] not in ("", "#")]
@@ -95,8 +158,9 @@ def _code(lines: Sequence[str]) -> list[int]:
 
 def _functions_by_line(source: str) -> dict[int, str]:
     try:
-        tree = ast.parse(source)
-    except SyntaxError:  # then no run has imported it
+        with warnings.catch_warnings(action="ignore"):
+            tree = ast.parse(source)
+    except (SyntaxError, ValueError, RecursionError):  # then no run has imported it
         return {}
     return {
         number: node.name

@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from cluster.decoding import prepared
-from harness.records.changes import Changes
+from harness.records.changes import Changes, Hunk
 from harness.store import write_atomically
 
 EXPLANATION_FILE: Final = "explanation.json"
@@ -81,6 +81,8 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
     """In words, the faults without which shrinking has not seen the main cause of this run."""
     changes: Changes | None = None
     """If a night has found a new cause with it: what has changed since the night without."""
+    guilty_hunks: dict[str, list[Hunk]] = {}
+    """By signature, those that a bisection has found."""
 
 
 def read_explanation(run: Path) -> Explanation:

@@ -41,6 +41,11 @@ GOES_ON_FOR_S = 20 * 3600
 begins.
 """
 
+SEEDS_A_SECOND = 10_000
+"""A night's first seed is its time in these units. No entry tries seeds faster, even on many
+machines, so it never reaches those of the next night.
+"""
+
 _lines: msgspec.json.Decoder[Line] = msgspec.json.Decoder(prepared(Line))
 
 
@@ -161,14 +166,16 @@ def open_night(
         if is_same and not progress.ended and now_s - progress.began_s < GOES_ON_FOR_S:
             return newest
     path = store.absolute() / "nights" / name / start_time
+    seed = now_s * SEEDS_A_SECOND
     while path.exists():  # a short night has begun in the same second
+        seed += SEEDS_A_SECOND
         later = datetime.fromisoformat(path.name) + timedelta(seconds=1)
         path = path.with_name(later.strftime(START_FORMAT))
     path.mkdir(parents=True)
     night = NightFolder(path)
     night.plan.write_text(kept, encoding="utf-8")
     # Written last: a start that was killed earlier leaves no journal, and its folder is ignored.
-    write_atomically(night.journal, msgspec.json.encode(Began(now_s, inputs)) + b"\n")
+    write_atomically(night.journal, msgspec.json.encode(Began(now_s, inputs, seed)) + b"\n")
     return night
 
 

@@ -4,6 +4,7 @@
         causes.json                       the `Memory` after the last night that has ended
         unfinished.json                   the same with the finished entries of a later night
         lists/<hash of entry>.json        how far a search has come with its list of faults
+        bisections/<hash of cause>.json   see `night_bisections`
         runs/<test name>/<start time>/    the reproducers
 
 The nights are the truth, and ``causes.json`` is a checkpoint of them: a reader adds each night that

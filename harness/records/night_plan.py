@@ -51,6 +51,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     is_optional: bool = False
     """Whether it is skipped on a machine that cannot run its one world."""
     commit: Commit = Commit()
+    why_no_commit: str = ""
     built_images: frozenset[str] | None = None
     """The ids of the images that the plan's build has made tonight; None without a build."""
 
@@ -64,6 +65,8 @@ class NightPlan(msgspec.Struct, frozen=True, kw_only=True):
     text: str
     steps: tuple[Step, ...]
     shrink_s: float = 0.0
+    bisect_s: float | None = None
+    """The time for all bisections; None if the plan leaves that to the night."""
     keep_s: float = 0.0
     """0: runs that passed are kept for ever."""
     webhook: str = ""

@@ -84,15 +84,15 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Began(msgspec.Struct, frozen=True, tag="began"):
-    """The first line, with the start in seconds since 1970. That number is also the first seed of
-    entries that name none.
-    """
+    """The first line, with the start in seconds since 1970."""
 
     at_s: int
     inputs: str = ""
     """A hash of what the night tests and accepts. Earlier releases stored none, and their nights
     must still continue, so an empty one matches any.
     """
+    seed: int = 0
+    """The first seed of entries that name none. Earlier releases stored none, and took `at_s`."""
 
 
 class Begun(msgspec.Struct, frozen=True, tag="begun"):
@@ -129,6 +129,7 @@ class Progress(msgspec.Struct, frozen=True, kw_only=True):
     outcomes: dict[int, Outcome]
     ended: bool
     inputs: str = ""
+    seed: int = 0
 
 
 def fold(lines: Iterable[Line]) -> Progress:
@@ -149,7 +150,12 @@ def fold(lines: Iterable[Line]) -> Progress:
         else:
             ended = True
     return Progress(
-        began_s=began.at_s, attempts=attempts, outcomes=outcomes, ended=ended, inputs=began.inputs
+        began_s=began.at_s,
+        attempts=attempts,
+        outcomes=outcomes,
+        ended=ended,
+        inputs=began.inputs,
+        seed=began.seed or began.at_s,
     )
 
 

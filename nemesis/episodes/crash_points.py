@@ -46,6 +46,15 @@ def line_kind(line: str) -> str:
     return ".*?".join(words[:LINE_WORDS])
 
 
+def disk_steps(records: Iterable[LedgerRecord]) -> Counter[Step]:
+    """Return how often a node has taken each step on its disk."""
+    steps: Counter[Step] = Counter()
+    for (operation, path), count in Counter((one.operation, one.path) for one in records).items():
+        if operation in _OPERATIONS:
+            steps[operation, file_kind(path)] += count
+    return steps
+
+
 class CrashPoint(msgspec.Struct, frozen=True):
     """The `number`-th occurrence of a step, and how long it may take to come."""
 
@@ -75,11 +84,7 @@ class LearnedSteps:
     ) -> None:
         """Learn from what one node did during `time_ns` of `phase`."""
         steps = Counter((LOG, kind) for kind in map(line_kind, lines) if kind)
-        for (operation, path), count in Counter(
-            (one.operation, one.path) for one in records
-        ).items():
-            if operation in _OPERATIONS:
-                steps[operation, file_kind(path)] += count
+        steps += disk_steps(records)
         self._seen[phase].update(steps)
         before_ns = self._time_ns[phase]
         self._time_ns[phase] = before_ns + time_ns if phase == LOAD else max(before_ns, time_ns)

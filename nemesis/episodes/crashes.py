@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any, Final, cast
 
 from cluster.worlds.run_settings import rules_of
 from cluster.worlds.world import DiskCrash, DiskCrashes, Programs
 from harness.generator import SECOND_NS
-from nemesis.episodes.crash_points import LOAD, REJOIN, START, LearnedSteps
+from nemesis.episodes.crash_points import LOAD, REJOIN, START, LearnedSteps, disk_steps
 from nemesis.episodes.faults import Faults
 from nemesis.episodes.waits import wait_until
 
@@ -36,6 +37,9 @@ class Crashes:
         self._armed: list[str] = []
         self._how = self._pattern = ""
         self._log_positions: dict[str, int] = {}
+        self._on_disk = ""
+        """The operation, files and number of the crash that is armed on disks."""
+        self._disk_positions: dict[str, int] = {}
 
     def enter(self, nodes: Sequence[str], phase: str = LOAD) -> None:
         """Learn from what `nodes` did in their last phase, and begin `phase`."""
@@ -58,8 +62,19 @@ class Crashes:
         is_done, is_torn = when != "before", when == "during"
         is_power, counts_opens = how == "power", rules_of(self._faults.world).counts_opens
         crash = DiskCrash(operation, pattern, int(number), is_done, is_power, is_torn, counts_opens)
+        if self._learns:
+            self._on_disk = " ".join(map(str, step))
+            self._disk_positions = {node: self._world.disk_position(node) for node in nodes}
         for node in nodes:
             await cast("DiskCrashes", self._world).arm_disk(node, crash)
+
+    def in_place_of_crash(self) -> dict[str, dict[str, int]]:
+        """Return `IN_PLACE_OF_CRASH` for the crash that was armed last."""
+        most: Counter[str] = Counter()
+        for node, position in self._disk_positions.items():
+            steps = disk_steps(self._world.disk_records(node, position))
+            most |= Counter({" ".join(step): count for step, count in steps.items()})
+        return {self._on_disk: dict(most)} if most else {}
 
     async def arm_log(self, nodes: Sequence[str], how: str, pattern: str) -> None:
         """Let `await_crash` stop each of `nodes` at the next line of its log that matches."""
@@ -70,6 +85,7 @@ class Crashes:
         self.recovering = [node for node in nodes if not self._faults.world.running(node)]
         await self.disarm()
         self._armed, self._how, self._pattern = [*nodes], how, pattern
+        self._disk_positions = {}
 
     async def await_crash(self, limit_ns: int, too_late: Callable[[], bool]) -> dict[str, str]:
         """Return the armed nodes that crashed within `limit_ns` and before it is `too_late`, each

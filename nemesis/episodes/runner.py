@@ -23,7 +23,7 @@ from cluster.worlds.world import (
     Programs,
     World,
 )
-from harness.checkers.run.episode_facts import ENTRY, OVERDUE, PLACES
+from harness.checkers.run.episode_facts import ENTRY, IN_PLACE_OF_CRASH, OVERDUE, PLACES
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from nemesis.episodes.backup_steps import BackupSteps
@@ -174,6 +174,7 @@ class _Runner:
         )
         self._signals, self._settings = signals_of(world), settings_of(world)
         self._end_ns = 0
+        self._is_exact = False
 
     async def run(self, value: dict[str, Any]) -> dict[str, Any]:
         """Carry out one episode and return what happened."""
@@ -185,7 +186,7 @@ class _Runner:
         self._end_ns = value.get("end_ns", 0)
         self._messages.skip(self._settings.messages_tried.get(value.get(ENTRY, ""), ()))
         done = self._course.done
-        is_exact = "targets" in value  # every fault of a scenario has them, and no drawn episode
+        self._is_exact = "targets" in value  # each fault of a scenario has them, no drawn episode
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
@@ -197,14 +198,14 @@ class _Runner:
                 self._note_cut()
                 continue
             done["steps"].append(text)
-            notes = done if is_exact else None
+            notes = done if self._is_exact else None
             self._course.step = RunningStep(text, faults, notes, self._clients.served_ns)
             await self._step(*shlex.split(text))
             if self._course.is_stuck():
                 break
         if self._course.coming:
             self._note_cut()
-        if is_exact:  # an operation that nobody awaits must not fail unseen
+        if self._is_exact:  # an operation that nobody awaits must not fail unseen
             await wait_until(
                 self._world, self._maintenance.is_idle, self._until_failed_ns(REACTION_NS)
             )
@@ -369,6 +370,8 @@ class _Runner:
             limit_ns, is_too_late = int(time_ms) * MS_NS, self._makes_no_more_faults
         struck = await self._crashes.await_crash(limit_ns, is_too_late)
         self._course.done["struck"] |= struck
+        if not struck and self._is_exact and (done := self._crashes.in_place_of_crash()):
+            self._course.done.setdefault(IN_PLACE_OF_CRASH, {}).update(done)
         for node, step in struck.items():
             self._course.saw(f"{node} crashed at the {step}", "crash points")
         self._course.done["counts"]["crashes in recovery"] += len(struck.keys() & recovering)

@@ -1,49 +1,45 @@
-"""The course of a bisection: test both ends, and then the commits that git chooses."""
+"""The course of a bisection: test both ends, then the commits that git chooses, and then the guilty
+one without some of its hunks.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Literal
-
-import msgspec
+from collections.abc import Callable, Sequence
 
 from commands.campaign.bisect.clone import Clone
-from commands.campaign.bisect.rules import TestedCommit, clean_runs_for_a_step, confidence_in
+from commands.campaign.bisect.hunks import Edits, smaller_cures
+from commands.campaign.bisect.reverts import Reverts
+from commands.campaign.bisect.rules import clean_runs_for_a_step, confidence_in
 from commands.campaign.run.cutting_off import OutOfTime
+from harness.records.bisection import Bisection, Cure, End, Mark, Runs, TestedCommit
+from harness.records.changes import Hunk
 
-End = Literal["found", "skipped", "not shown", "already there", "budget", "interrupted"]
 TestCommit = Callable[[str, int | None], TestedCommit]
 """Builds a commit and runs it until it has so many clean runs; with None, to measure the rate."""
 
 
-class Bisection(msgspec.Struct, kw_only=True):
-    """The result, as ``--json`` prints it."""
+def bisect(
+    clone: Clone, good: str, bad: str, test: TestCommit, likely: Sequence[str] = ()
+) -> Bisection:
+    """Return what is known when the bisection ends, also by its budget or by Ctrl-C.
 
-    end: End = "interrupted"
-    commit: str | None = None
-    """The first commit with the cause, if it was found."""
-    candidates: dict[str, str] = {}
-    """Each commit that may be the first -> its subject."""
-    confidence: float | None = None
-    tested: list[TestedCommit] = []
-
-
-def bisect(clone: Clone, good: str, bad: str, test: TestCommit) -> Bisection:
-    """Return what is known when the bisection ends, also by its budget or by Ctrl-C."""
+    The `likely` commits are tested first, each with its parent.
+    """
     result = Bisection()
     try:
-        result.end = _narrow(clone, good, bad, test, result.tested)
+        result.end = _narrow(clone, (good, bad), test, result.tested, likely)
     except OutOfTime:
         result.end = "budget"
     except KeyboardInterrupt:
         result.end = "interrupted"
-    if len(result.tested) < 2 or result.end == "already there":
+    if result.end in ("not shown", "already there"):
         return result
     candidates = clone.candidates()
     # If the oldest commit could not be tested, only the user's word says that it is good.
-    if not any(one.mark == "good" for one in result.tested):
+    if len(result.tested) > 1 and not _has_good(result.tested):
         candidates.append(good)
-    result.confidence = confidence_in(result.tested, result.tested[0].runs.rate)
+    if result.tested:
+        result.confidence = confidence_in(result.tested, result.tested[0].runs.rate)
     result.candidates = {commit: clone.subject(commit) for commit in candidates}
     if result.end == "found" and len(candidates) > 1:
         result.end = "skipped"
@@ -52,16 +48,67 @@ def bisect(clone: Clone, good: str, bad: str, test: TestCommit) -> Bisection:
     return result
 
 
-def _narrow(clone: Clone, good: str, bad: str, test: TestCommit, tested: list[TestedCommit]) -> End:
+def cure_of(commit: str, reverts: Reverts, test: TestCommit, likely: Sequence[Hunk] = ()) -> Cure:
+    """Return what is known of the hunks of the guilty `commit`, also if the time ends."""
+    cure = Cure(hunks_in_commit=len(reverts.edits))
+    runs: dict[Edits, Runs] = {}
+
+    def test_without(edits: Edits) -> Mark:
+        needed = clean_runs_for_a_step(cure.before.rate, len(reverts.edits))
+        tested = test(reverts.commit_without(edits), needed)
+        runs[edits] = tested.runs
+        return tested.mark
+
+    places = {hunk.place for hunk in likely if commit.startswith(hunk.commit)}
+    files = {hunk.file for hunk in likely}
+    first = [one for one in reverts.edits if one.file in files]
+    first = [one for one in first if reverts.shown(one).place in places]
+    try:
+        cure.before = test(commit, None).runs
+        suspects = reverts.edits if cure.before.hits else ()
+        for edits in smaller_cures(suspects, test_without, tuple(first) if suspects else ()):
+            cure.hunks, cure.reverted = [*map(reverts.shown, edits)], runs[edits]
+        cure.end = "found" if cure.hunks else "none"
+    except OutOfTime:
+        cure.end = "budget"
+    except KeyboardInterrupt:
+        cure.end = "interrupted"
+    return cure
+
+
+def _narrow(
+    clone: Clone,
+    ends: tuple[str, str],
+    test: TestCommit,
+    tested: list[TestedCommit],
+    likely: Sequence[str],
+) -> End:
     """Add to `tested` until git has no further commit to test."""
+    good, bad = ends
     tested.append(test(bad, None))
     if tested[0].mark != "bad":
         return "not shown"
     clean_needed = clean_runs_for_a_step(tested[0].runs.rate, len(clone.candidates()))
-    tested.append(test(good, clean_needed))
-    if tested[1].mark == "bad":
-        return "already there"
-    while (commit := clone.next_commit()) not in [one.commit for one in tested]:
+
+    def is_new(commit: str) -> bool:
+        return commit not in [one.commit for one in tested]
+
+    def try_commit(commit: str) -> None:
         tested.append(test(commit, clean_needed))
         clone.mark(commit, tested[-1].mark)
+
+    for suspect in (one for one in likely if one in clone.candidates()):
+        for commit in (suspect, clone.parent(suspect)):
+            if is_new(commit) and commit in clone.candidates():
+                try_commit(commit)
+    if not _has_good(tested):
+        tested.append(test(good, clean_needed))
+        if tested[-1].mark == "bad":
+            return "already there"
+    while is_new(commit := clone.next_commit()):
+        try_commit(commit)
     return "found"
+
+
+def _has_good(tested: Sequence[TestedCommit]) -> bool:
+    return any(one.mark == "good" for one in tested)

@@ -7,17 +7,17 @@ from __future__ import annotations
 
 import os
 import re
+import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from cluster.worlds.waits import GIT_S, run_within
-from commands.campaign.bisect.rules import Mark
+from cluster.worlds.waits import GIT_S
 from commands.campaign.run.swept_folder import swept_folder
-from commands.campaign.run.world_errors import world_errors
-from harness.errors import UserMistake
+from harness.errors import RunFailed, UserMistake
+from harness.records.bisection import Mark
 
 _PREFIX: Final = "reprise-bisect-"
 _CLONE: Final = "clone"
@@ -68,6 +68,13 @@ def commit_range(repository: Path, good: str, bad: str) -> tuple[str, str]:
     return first, last
 
 
+def last_common_commit(repository: Path, one: str, other: str) -> str:
+    """Return the newest commit that both descend from; ``""`` if the repository has none."""
+    with suppress(UserMistake):
+        return _git(repository, "merge-base", one, other)
+    return ""
+
+
 class Clone:
     """A bisection in `folder`. Methods raise UserMistake if git fails."""
 
@@ -88,6 +95,10 @@ class Clone:
         """Return the commits that may still be the first bad one, the newest first."""
         revisions = ("refs/bisect/bad", "--not", "--glob=refs/bisect/good-*")
         return _git(self.folder, "rev-list", *revisions).split()
+
+    def parent(self, commit: str) -> str:
+        """Return the first parent of a commit."""
+        return _git(self.folder, "rev-parse", f"{commit}^")
 
     def subject(self, commit: str) -> str:
         """Return the first line of a commit's message."""
@@ -180,14 +191,32 @@ def _commit(repository: Path, option: str, revision: str) -> str:
     )
 
 
-def _git(folder: Path, *words: str, allowed: int = 0) -> str:
-    """Return the output of git; `allowed` is an exit code besides 0 that is no failure."""
+def git_bytes(
+    folder: Path,
+    *words: str,
+    allowed: int = 0,
+    stdin: bytes = b"",
+    variables: Mapping[str, str] | None = None,
+) -> bytes:
+    """Return the output of git; `allowed` is an exit code besides 0 that is no failure.
+
+    Raises UserMistake, and RunFailed if git does not end.
+    """
+    command = ["git", "-C", str(folder), "-c", f"core.hooksPath={os.devnull}", *words]
+    environment = {**own_environment(), **(variables or {})}
     try:
-        with world_errors():
-            command = ["git", "-C", str(folder), "-c", f"core.hooksPath={os.devnull}", *words]
-            done = run_within(GIT_S, f"git {words[0]}", command, env=own_environment())
+        done = subprocess.run(
+            command, input=stdin, env=environment, capture_output=True, timeout=GIT_S, check=False
+        )
     except FileNotFoundError:
         raise UserMistake("bisect needs git; install it") from None
+    except subprocess.TimeoutExpired:
+        raise RunFailed(f"git {words[0]} has not ended within {GIT_S:g} s") from None
     if done.returncode not in (0, allowed):
-        raise UserMistake(f"git {words[0]} has failed: {' '.join(done.stderr.split())}")
-    return done.stdout.strip()
+        error = " ".join(done.stderr.decode(errors="backslashreplace").split())
+        raise UserMistake(f"git {words[0]} has failed: {error}")
+    return done.stdout
+
+
+def _git(folder: Path, *words: str, allowed: int = 0) -> str:
+    return git_bytes(folder, *words, allowed=allowed).decode(errors="backslashreplace").strip()

@@ -1,6 +1,6 @@
 """The runs of one commit of the reference cluster, in a process of their own.
 
-Today's harness simulates the commit's nodes, so a new rule finds an old bug. If the two do not fit
+Today's harness runs the commit's nodes, so a new rule finds an old bug. If the two do not fit
 together, the commit's own harness runs them. Either uses this Python and its libraries.
 """
 
@@ -22,18 +22,27 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.decoding import prepared
-from commands.campaign.bisect.commit_runs import ANSWER_FILE, Question, count_run, end_when_asked
-from commands.campaign.bisect.rules import Runs, mark_of
+from commands.campaign.bisect.commit_runs import (
+    Question,
+    count_seed,
+    end_when_asked,
+    prepare_world,
+    try_seed,
+    write_answer,
+)
+from commands.campaign.bisect.rules import mark_of
 from commands.campaign.run.outcome import Finished
 from commands.campaign.subjects.catalogue import subject_of_run
 from commands.campaign.subjects.known_names import known_in
 from harness.errors import RunFailed
+from harness.records.bisection import Runs
 from harness.records.shrunk import smallest_run
-from harness.scenario import Scenario, load_scenario
+from harness.run_result import RunResult
+from harness.scenario import Scenario, dump_scenario, load_scenario
 from harness.store import RunFolder, open_run
 
-_Simulate = Callable[[RunFolder, int | None], Finished]
-"""Runs a reproducer with the seed so many after its own; with None, as it has failed."""
+_Execute = Callable[[RunFolder, Scenario], Finished]
+"""Runs a scenario that repeats a reproducer."""
 
 
 class ClusterRequest(Question, frozen=True, kw_only=True):
@@ -48,42 +57,48 @@ def run_cluster_commit(request_file: str) -> None:
     request = msgspec.json.decode(file.read_bytes(), type=prepared(ClusterRequest))
     end_when_asked()
     os.environ["PYTHONBREAKPOINT"] = "0"  # one that was committed would wait for ever
-    runs = _runs(request, partial(_in_todays_harness, request))
+    todays, owns = (
+        partial(one, request, file.parent) for one in (_in_todays_harness, _in_own_harness)
+    )
+    runs = _runs(request, todays, keep=partial(write_answer, file))
     needed, ratio = request.clean_needed or 1, request.runs_per_useful_run
     if mark_of(runs, needed, ratio) == "skip" and (runs.error or runs.unknown):
-        own = _runs(request, partial(_in_own_harness, request, file.parent))
+        own = _runs(replace(request, earlier=Runs()), owns, keep=lambda _: None)
         if mark_of(own, needed, ratio) != "skip":
             runs = replace(own, by_own_harness=True)
         elif own.error and own.error not in runs.error:
             runs.error = "; ".join(filter(None, [runs.error, f"its own harness: {own.error}"]))
-    file.with_name(ANSWER_FILE).write_bytes(msgspec.json.encode(runs))
+    write_answer(file, runs)
 
 
-def _runs(request: ClusterRequest, simulate: _Simulate) -> Runs:
+def _runs(request: ClusterRequest, execute: _Execute, keep: Callable[[Runs], None]) -> Runs:
     """The run that has failed comes first, because it shows a bad commit at once. But it would make
     the rate look too high, so there it comes only if no fresh seed has failed.
     """
-    runs, needed = Runs(), request.clean_needed
+    runs, needed = request.earlier, request.clean_needed
     reproducer = smallest_run(open_run(Path(request.run)), request.cause)
     failed = reproducer.read_results()
+    stored = msgspec.convert(tomllib.loads(reproducer.read_scenario()), prepared(Scenario))
+    # Containers and hosts would get today's code.
+    stored = stored if stored.simulated else replace(stored, world="local")
 
-    def run(later: int | None) -> None:
-        finished = simulate(reproducer, later)
-        if (
-            finished.results.valid is True
-            and request.cause.checker not in finished.results.checkers
-        ):
+    def run(later: int) -> None:
+        scenario = replace(stored, seed=stored.seed + later)
+        seed = try_seed(partial(execute, reproducer), request.cause, failed, scenario)
+        results = seed.finished.results if seed.finished else RunResult()
+        if results.valid is True and request.cause.checker not in results.checkers:
             runs.without_rule += 1  # an old harness lacks the checker
         else:
-            count_run(runs, finished, request, failed)
+            count_seed(runs, seed, request, failed)
 
     try:
-        if needed is not None:
-            run(None)
+        if needed is not None and not runs.total:
+            run(0)
         while not request.is_answered_by(runs):
+            keep(runs)
             run(runs.total + 1)
         if needed is None and not runs.hits:
-            run(None)
+            run(0)
     except Exception as error:  # noqa: BLE001 - the code of a commit may raise anything
         traceback.print_exc()
         kind = "" if isinstance(error, RunFailed) else f"it does not run: {type(error).__name__}: "
@@ -91,13 +106,19 @@ def _runs(request: ClusterRequest, simulate: _Simulate) -> Runs:
     return runs
 
 
-def _in_todays_harness(request: ClusterRequest, run: RunFolder, later: int | None) -> Finished:
+def _in_todays_harness(
+    request: ClusterRequest, folder: Path, run: RunFolder, scenario: Scenario
+) -> Finished:
     _import_from_commit(request)
-    scenario = load_scenario(run.read_scenario(), known_in(run))
-    simulate = subject_of_run(run).searching.simulate
-    if later is None:
-        return simulate(scenario, recorded=run.read_tape())
-    return simulate(replace(scenario, seed=scenario.seed + later))
+    subject = subject_of_run(run)
+    scenario = load_scenario(dump_scenario(scenario), known_in(run))
+    if not scenario.simulated:
+        prepare_world(scenario, request.reach)
+        with tempfile.TemporaryDirectory(dir=folder) as files:
+            return subject.execute(scenario, RunFolder(Path(files)), request.reach)
+    if scenario.seed == run.read_results().seed:
+        return subject.searching.simulate(scenario, recorded=run.read_tape())
+    return subject.searching.simulate(scenario)
 
 
 def _import_from_commit(request: ClusterRequest) -> None:
@@ -117,14 +138,15 @@ def _import_from_commit(request: ClusterRequest) -> None:
 
 
 def _in_own_harness(
-    request: ClusterRequest, folder: Path, run: RunFolder, later: int | None
+    request: ClusterRequest, folder: Path, _run: RunFolder, scenario: Scenario
 ) -> Finished:
     """Call the commit's command line, but not its script, which would build an environment."""
     if not Path(request.root, "commands/cli/__main__.py").is_file():  # today's would stand in
         raise RunFailed("it has no commands/cli")
-    seed = run.read_results().seed + (later or 0)
     with tempfile.TemporaryDirectory(dir=folder) as store:
-        words = ["run", "--scenario", str(run.scenario), "--seed", str(seed), "--store", store]
+        file = Path(store, "scenario.toml")
+        file.write_text(dump_scenario(scenario), encoding="utf-8")
+        words = ["run", "--scenario", str(file), "--store", store]
         done = subprocess.run(
             [sys.executable, "-P", "-m", "commands.cli", *words, "--quiet"],
             env={**os.environ, "PYTHONPATH": request.root, "TMPDIR": store},
@@ -140,7 +162,7 @@ def _in_own_harness(
             last = [f"exit code {done.returncode}", *done.stderr.splitlines()][-1]
             raise RunFailed(re.sub(r"^reprise: (internal error, )?| \(traceback in .*", "", last))
         return Finished(
-            scenario=msgspec.convert(tomllib.loads(run.read_scenario()), prepared(Scenario)),
+            scenario=scenario,
             results=stored.read_results(),
             history=stored.read_history().operations,
             trace=(),

@@ -10,11 +10,11 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -22,14 +22,15 @@ from cluster.decoding import prepared
 from cluster.systems.secrets_around import kept_variables
 from cluster.worlds.hosts.namespaces.opened_files import SWITCH
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.bisect.rules import Runs, is_rate_measured, mark_of, similar_cause
+from commands.campaign.bisect.rules import is_rate_measured, mark_of, similar_cause
 from commands.campaign.judge.goals import Fix, Goals
 from commands.campaign.judge.run_record import record_of
-from commands.campaign.judge.verdict import judge
+from commands.campaign.judge.verdict import Judgement, judge
 from commands.campaign.project.copies import copy_in
 from commands.campaign.project.systems import load_system
 from commands.campaign.repeating.exact_repeats import likeliest_to_fail, results_of_reproducer
 from commands.campaign.repeating.interface import Job
+from commands.campaign.repeating.neighbours import deciding_run
 from commands.campaign.run.cutting_off import give_up_at
 from commands.campaign.run.executor import Threads
 from commands.campaign.run.outcome import Finished
@@ -39,11 +40,13 @@ from commands.campaign.subjects.single_run import isolate, prepare
 from commands.campaign.systems.repeats import Failure, Repeater
 from commands.campaign.systems.simulation import simulate_system
 from harness.errors import HarnessError, RunStuck
+from harness.records.bisection import Runs
 from harness.records.failure_cause import Cause, causes_of, fails_for
+from harness.records.fix_evidence import UNPROVEN, Lack
 from harness.records.project import Project
 from harness.run_result import RunResult
 from harness.scenario import Scenario
-from harness.store import open_run
+from harness.store import open_run, write_atomically
 
 _SEEDS_MAX: Final = 10_000
 ANSWER_FILE: Final = "runs.json"
@@ -55,7 +58,10 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     run: str
     cause: Cause
     root: str
+    reach: SshAccess = msgspec.field(default_factory=SshAccess)
     clean_needed: int | None = None
+    earlier: Runs = msgspec.field(default_factory=Runs)
+    """The runs that the commit has had before the time ended."""
     distinct: Sequence[Cause] = ()
     """The other causes that the bad commit has shown."""
     runs_per_useful_run: float = 1.0
@@ -73,9 +79,15 @@ class Request(Question, frozen=True, kw_only=True):
 
     project: Project
     jobs: int
-    reach: SshAccess
     extensions: dict[str, str]
     """The name of a workload or nemesis -> today's file of it, from `root`."""
+
+
+class Seed(NamedTuple):
+    """The run that counts for a seed; None if it got stuck."""
+
+    finished: Finished | None
+    is_neighbour: bool
 
 
 def end_when_asked() -> None:
@@ -90,18 +102,24 @@ def run_commit(request_file: str) -> None:
     request = msgspec.json.decode(file.read_bytes(), type=prepared(Request))
     end_when_asked()
     os.environ[SWITCH] = "1"  # nobody asks which files these runs open
-    runs = Runs()
+    runs = request.earlier
     try:
         failed = results_of_reproducer(open_run(Path(request.run)), request.cause)
-        with closing(_repeats(request, file.parent)) as repeats:
-            for finished in repeats:
-                count_run(runs, finished, request, failed)
+        with closing(_repeats(request, failed, file.parent)) as repeats:
+            for seed in repeats:
+                count_seed(runs, seed, request, failed)
+                write_answer(file, runs)
                 if request.is_answered_by(runs):
                     break
     except HarnessError as error:
         sys.stderr.write(f"{error}\n")
         runs.error = str(error).partition("\n")[0]
-    file.with_name(ANSWER_FILE).write_bytes(msgspec.json.encode(runs))
+    write_answer(file, runs)
+
+
+def write_answer(request_file: Path, runs: Runs) -> None:
+    """Write the runs so far, because the time may end before the next."""
+    write_atomically(request_file.with_name(ANSWER_FILE), msgspec.json.encode(runs))
 
 
 def list_kept_variables(request_file: str) -> None:
@@ -117,25 +135,52 @@ def list_kept_variables(request_file: str) -> None:
         file.with_name(ANSWER_FILE).write_bytes(msgspec.json.encode(kept))
 
 
-def count_run(runs: Runs, finished: Finished | None, request: Question, failed: RunResult) -> None:
+def try_seed(
+    run: Callable[[Scenario], Finished | None], cause: Cause, failed: RunResult, scenario: Scenario
+) -> Seed:
+    """Repeat the run that has `failed` with the seed of `scenario`."""
+
+    def judged(finished: Finished | None) -> tuple[Lack | None, Mapping[str, Any]]:
+        if finished is None:
+            return UNPROVEN, {}
+        return _judge(finished, cause, failed).lack, finished.results.facts
+
+    # The judge compares the faults of the runs, so they need not strike.
+    scenario = msgspec.structs.replace(scenario, must_strike=False)
+    own = run(scenario)
+    deciding = deciding_run(scenario, own, failed.facts, run=run, judged=judged)
+    return Seed(deciding, is_neighbour=deciding is not own)
+
+
+def count_seed(runs: Runs, seed: Seed, request: Question, failed: RunResult) -> None:
     """Add a repeat of the run that has `failed` to `runs`."""
-    if finished is None:
+    if (finished := seed.finished) is None:
         runs.unknown += 1
         return
     cause, results = request.cause, finished.results
     shown = [one.signature for one in causes_of(results)]
     runs.other_causes += [one for one in shown if one not in (cause.signature, *runs.other_causes)]
-    verdict = judge(
-        Goals(fix=Fix(cause, failed, bool(finished.scenario.faults))), [record_of(results)]
-    )
-    if fails_for(cause, results, finished.history):
+    verdict = _judge(finished, cause, failed)
+    if fails_for(cause.signature, results, finished.history):
         runs.hits += 1
     elif verdict.valid is not False:
         runs.add(verdict.lack)
+        runs.at_neighbours += seed.is_neighbour and verdict.lack is None
     else:
         runs.masked += 1
         distinct = [*request.distinct, *(one.signature for one in causes_of(failed))]
         runs.similar = similar_cause(cause, runs.other_causes, distinct)
+
+
+def prepare_world(scenario: Scenario, reach: SshAccess) -> None:
+    """Make the world of `scenario` ready in the process of a commit."""
+    isolate(scenario)
+    prepare(scenario, _log, reach)
+
+
+def _judge(finished: Finished, cause: Cause, failed: RunResult) -> Judgement:
+    fix = Fix(cause, failed, bool(finished.scenario.faults))
+    return judge(Goals(fix=fix), [record_of(finished.results)])
 
 
 def _end_with_parent() -> None:
@@ -143,8 +188,8 @@ def _end_with_parent() -> None:
     os.kill(os.getpid(), signal.SIGTERM)
 
 
-def _repeats(request: Request, folder: Path) -> Generator[Finished | None]:
-    """Run the reproducer with one seed after the other; yield None for a run that got stuck."""
+def _repeats(request: Request, failed: RunResult, folder: Path) -> Generator[Seed]:
+    """Run the reproducer with one seed after the other."""
     run = open_run(Path(request.run))
     copy = copy_in(Path(request.root), run, request.project)
     project = msgspec.structs.replace(request.project, extensions=request.extensions)
@@ -154,23 +199,23 @@ def _repeats(request: Request, folder: Path) -> Generator[Finished | None]:
         copy=copy,
         known=known_in(run, copy),
         progress=no_progress,
-        prepare=partial(_prepare_world, reach=request.reach),
+        prepare=partial(prepare_world, reach=request.reach),
     )
     scenario = likeliest_to_fail(job, request.cause)
     job.prepare(scenario)
     # The run's own seed was chosen because it fails, so it would make the rate look too high.
-    seeds = range(scenario.seed + 1, scenario.seed + _SEEDS_MAX)
+    seeds = range(scenario.seed + 1 + request.earlier.total, scenario.seed + _SEEDS_MAX)
     seeded = [msgspec.structs.replace(scenario, seed=seed) for seed in seeds]
     if scenario.simulated:
         with closing(Threads(request.jobs)) as executor:
-            yield from executor.map(_simulate, seeded)
+            yield from executor.map(partial(try_seed, _simulate, request.cause, failed), seeded)
         return
     failure = Failure(
         run=run, scenario=scenario, cause=request.cause, words="", program="", reach=request.reach
     )
     with closing(Repeater(failure, folder)) as repeater:
         for one in seeded:
-            yield repeater.run(one).finished
+            yield try_seed(lambda one: repeater.run(one).finished, request.cause, failed, one)
 
 
 def _simulate(scenario: Scenario) -> Finished | None:
@@ -178,11 +223,6 @@ def _simulate(scenario: Scenario) -> Finished | None:
         return simulate_system(scenario, interrupt=give_up_at)  # when the executor closes
     except RunStuck:
         return None
-
-
-def _prepare_world(scenario: Scenario, reach: SshAccess) -> None:
-    isolate(scenario)
-    prepare(scenario, _log, reach)
 
 
 def _log(notice: str) -> None:

@@ -23,10 +23,11 @@ from cluster.systems.secrets_around import secrets_around
 from cluster.worlds.masked_folder import masking
 from commands.campaign.bisect.clone import Clone, own_environment
 from commands.campaign.bisect.commit_runs import ANSWER_FILE, Question, list_kept_variables
-from commands.campaign.bisect.rules import Runs, TestedCommit, mark_of
+from commands.campaign.bisect.rules import mark_of
 from commands.campaign.bisect.todays_files import TodaysFiles
 from commands.campaign.run.cutting_off import OutOfTime
 from harness.errors import UserMistake
+from harness.records.bisection import Runs, TestedCommit
 
 _CLEANUP_S: Final = 20.0
 """How long an interrupted run may take to undo its faults."""
@@ -47,13 +48,24 @@ class CommitTester(msgspec.Struct, kw_only=True):
     end_s: float
     kept: list[str] | None = None
     """The variables that today's system lists as no secrets, once they are known."""
+    made: dict[str, Runs] = {}
+    """The runs so far, by commit and question. They are not made again."""
 
     def test(self, commit: str, clean_needed: int | None) -> TestedCommit:
         """See `commands.campaign.bisect.bisection.TestCommit`. Raises OutOfTime."""
         log = self.logs / f"{commit[:12]}.log"
-        log.write_bytes(b"")
-        problem = self._check_out(commit, log) or self._build(log)
-        runs = Runs(error=problem) if problem else self._runs(clean_needed, log)
+        key = commit if clean_needed else f"rate of {commit}"
+        earlier = self.made.get(key, Runs())
+        request = msgspec.structs.replace(self.request, clean_needed=clean_needed, earlier=earlier)
+        if not request.is_answered_by(earlier):
+            if time.monotonic() >= self.end_s:
+                raise OutOfTime
+            log.write_bytes(b"")
+            if problem := self._check_out(commit, log) or self._build(log):
+                self.made[key] = Runs(error=problem)
+            else:
+                self._make_runs(key, request, log)
+        runs = self.made[key]
         if clean_needed is None:
             self.request = msgspec.structs.replace(
                 self.request,
@@ -68,13 +80,17 @@ class CommitTester(msgspec.Struct, kw_only=True):
             log=str(log),
         )
 
+    def masked(self, text: str) -> str:
+        """Return `text` without the secrets of the user's checkout."""
+        return self._secrets().mask().text(text)
+
     def _check_out(self, commit: str, log: Path) -> str:
         """Check `commit` out. Return why that is not possible, if it is not."""
         try:
             self.clone.check_out(commit)
         except UserMistake as error:  # the remote may have lost an old file
             words = re.sub(r"(?<=://)[^\s/]+(?=@)", STARS, f"{error}\n")  # a token of the remote
-            log.write_text(self._secrets().mask().text(words), encoding="utf-8")
+            log.write_text(self.masked(words), encoding="utf-8")
             return "git cannot get all its files"
         self.build_folder.mkdir(parents=True, exist_ok=True)
         return ""
@@ -83,25 +99,31 @@ class CommitTester(msgspec.Struct, kw_only=True):
         """Make the commit ready to run. Return why it cannot run, if it cannot."""
         return ""
 
-    def _runs(self, clean_needed: int | None, log: Path) -> Runs:
-        request = msgspec.structs.replace(self.request, clean_needed=clean_needed)
-        answer, exit_code = self._ask(self.work, request, log)
-        if not answer:
-            return Runs(error=f"its runs ended with exit code {exit_code}")
-        runs = msgspec.json.decode(answer, type=prepared(Runs))
-        return msgspec.structs.replace(runs, error=self._secrets().mask().text(runs.error))
+    def _make_runs(self, key: str, request: Question, log: Path) -> None:
+        """Add them to `made`, also if they are cut off."""
+        try:
+            exit_code = self._ask(self.work, request, log)
+        finally:
+            answer = self._answer.read_bytes()
+            runs = msgspec.json.decode(answer, type=prepared(Runs)) if answer else request.earlier
+            runs.error = self.masked(runs.error)
+            self.made[key] = runs
+        if not request.is_answered_by(runs):
+            runs.error = f"its runs ended with exit code {exit_code}"
 
-    def _ask(self, work: Callable[[str], None], request: Question, log: Path) -> tuple[bytes, int]:
-        """Do `work` in a new process; return its answer, which may be empty, and its exit code."""
-        file = self.clone.folder.with_name("request.json")
+    @property
+    def _answer(self) -> Path:
+        return self.clone.folder.with_name(ANSWER_FILE)
+
+    def _ask(self, work: Callable[[str], None], request: Question, log: Path) -> int:
+        """Do `work` in a new process, which may write an `_answer`; return its exit code."""
+        self._answer.write_bytes(b"")
+        file = self._answer.with_name("request.json")
         file.write_bytes(msgspec.json.encode(request))
-        answer = file.with_name(ANSWER_FILE)
-        answer.write_bytes(b"")
         code = f"from {work.__module__} import {work.__name__} as work; work({str(file)!r})"
         restore = "from cluster.python_path import restore_python_path; restore_python_path()"
         with hidden_python_path():
-            exit_code = self._call([sys.executable, "-P", "-c", f"{restore}; {code}"], log)
-        return answer.read_bytes(), exit_code
+            return self._call([sys.executable, "-P", "-c", f"{restore}; {code}"], log)
 
     def _secrets(self) -> Secrets:
         return secrets_around(self.original, kept=self.kept or ())
@@ -158,8 +180,8 @@ class SystemTester(CommitTester, kw_only=True):
     def _kept_today(self, log: Path) -> list[str]:
         """A commit's own system may load only after its build, or never."""
         request = msgspec.structs.replace(self.request, root=str(self.original))
-        answer, _ = self._ask(list_kept_variables, request, log)
-        return msgspec.json.decode(answer or b"[]", type=list[str])
+        self._ask(list_kept_variables, request, log)
+        return msgspec.json.decode(self._answer.read_bytes() or b"[]", type=list[str])
 
 
 def _end(process: subprocess.Popen[bytes]) -> None:

@@ -2,100 +2,158 @@
 
 from __future__ import annotations
 
-import math
-import shlex
-import time
+import tomllib
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from cluster.command_name import CALLED
+import msgspec
+from msgspec.structs import replace
+
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.bisect.bisection import Bisection, bisect
-from commands.campaign.bisect.clone import cloned, commit_range, has_changes, top_of, tracked_files
+from commands.campaign.bisect.bisection import bisect, cure_of
+from commands.campaign.bisect.clone import (
+    Clone,
+    cloned,
+    commit_range,
+    has_changes,
+    top_of,
+    tracked_files,
+)
 from commands.campaign.bisect.cluster_runs import ClusterRequest, run_cluster_commit
 from commands.campaign.bisect.commit_runs import Request, run_commit
 from commands.campaign.bisect.commit_tester import CommitTester, SystemTester
-from commands.campaign.bisect.rules import TestedCommit
+from commands.campaign.bisect.reverts import Reverts
 from commands.campaign.bisect.todays_files import TodaysFiles, todays_files
 from commands.campaign.extras import require_encryption
 from commands.campaign.project.commits import commit_of_checkout
 from commands.campaign.project.copies import ProgramCopy
 from commands.campaign.project.references import script_of
-from commands.campaign.run.places import Say
-from commands.campaign.run.replay import failure_of
+from commands.campaign.run.places import Say, ignore
 from commands.campaign.subjects.catalogue import subject_of_run
 from commands.campaign.subjects.known_names import known_in
 from commands.campaign.systems.repeats import folder_for_repeats
 from harness.errors import UserMistake
 from harness.manual import HOME
+from harness.records.bisection import Bisection, Runs, TestedCommit
+from harness.records.explanation import add_to_explanation, read_explanation
 from harness.records.failure_cause import Cause
 from harness.records.project import Project, read_project
 from harness.records.shrunk import smallest_run
 from harness.scenario import load_scenario
-from harness.store import RunFolder, open_run
+from harness.store import RunFolder
 
 
-def bisect_run(
-    run: Path,
-    *,
-    signature: str,
-    revisions: tuple[str, str],
-    build: str,
-    budget_s: float | None,
-    jobs: int,
-    reach: SshAccess,
-    say: Say,
-) -> tuple[Cause, Bisection, Path]:
-    """Look for the commit that brought a cause of `run`, between the good and the bad revision.
+class Order(msgspec.Struct, frozen=True, kw_only=True):
+    """What to bisect. It looks for the commit with `cause` between the two `revisions`."""
 
-    Without a `signature` it is the main cause. Return the cause, the result, and the folder with
-    the logs of the commits. Raises UserMistake.
-    """
-    end_s = time.monotonic() + (budget_s or math.inf)
-    folder = open_run(run)
-    cause = failure_of(folder, "bisect", UserMistake, signature)
-    project, code = None, subject_of_run(folder).own_code
+    run: RunFolder
+    cause: Cause
+    revisions: tuple[str, str]
+    """The good one and the bad one."""
+    here: Path
+    """The folder in which the user would type `build`."""
+    build: str
+    with_hunks: bool
+    end_s: float
+    """By the monotonic clock."""
+    jobs: int
+    reach: SshAccess
+    say: Say
+    likely: Sequence[Bisection] = ()
+    """Those of other causes, which may have the same guilty change."""
+    made: dict[str, Runs] = {}
+    """See `CommitTester.made`. It gets the new runs, and `keep` is called after each commit."""
+    keep: Callable[[], None] = ignore
+
+
+def bisect_run(order: Order) -> tuple[Bisection, Path]:
+    """Return the result, and the folder with the logs of the commits. Raises UserMistake."""
+    run, code = order.run, subject_of_run(order.run).own_code
     if code:
-        _check_cluster_run(folder, cause, build)
-        repository, place = _find_checkout(code)
-    else:
-        project, repository, place = _find_project(folder)
-    good, bad = commit_range(repository, *revisions)
-    original = repository / place
-    if code and has_changes(original / code):
-        say(f"the uncommitted changes in {code} are not tested")
-    here = Path.cwd() if Path.cwd().is_relative_to(repository) else repository
-    logs = folder_for_repeats(folder, ProgramCopy()) / "bisect"
+        _check_cluster_run(run, order.cause, order.build)
+    project, repository, place = find_program(run, order.here)
+    good, bad = commit_range(repository, *order.revisions)
+    if code and has_changes(repository / place / code):
+        order.say(f"the uncommitted changes in {code} are not tested")
+    logs = folder_for_repeats(run, ProgramCopy()) / "bisect"
     logs.mkdir(exist_ok=True)
     with cloned(repository, good, bad) as clone:
-        question: dict[str, Any] = {
-            "run": str(folder.path.absolute()),
-            "cause": cause,
-            "root": str(clone.folder / place),
-        }
-        setting: dict[str, Any] = {
-            "clone": clone,
-            "original": original,
-            "build_folder": clone.folder / here.relative_to(repository),
-            "logs": logs,
-            "end_s": end_s,
-        }
-        if project is None:
-            asked = ClusterRequest(**question, code=code)
-            tester = CommitTester(work=run_cluster_commit, request=asked, **setting)
-        else:
-            today = _todays_files(project, folder, original)
-            own = {name: today.rules[file] for name, file in project.extensions.items()}
-            request = Request(**question, project=project, jobs=jobs, reach=reach, extensions=own)
-            tester = SystemTester(
-                work=run_commit, request=request, today=today, build=build, **setting
-            )
+        tester = _tester(order, clone, (repository, place), project, logs)
 
         def test(commit: str, clean_needed: int | None) -> TestedCommit:
-            say(f"testing {commit[:12]} {clone.subject(commit)}")
-            return tester.test(commit, clean_needed)
+            order.say(f"testing {commit[:12]} {clone.subject(commit)}")
+            try:
+                return tester.test(commit, clean_needed)
+            finally:
+                order.keep()
 
-        return cause, bisect(clone, good, bad, test), logs
+        likely = [*dict.fromkeys(one.commit for one in order.likely if one.commit)]
+        result = bisect(clone, good, bad, test, likely)
+        if order.with_hunks and result.commit:
+            reverts = Reverts(clone.folder, result.commit, str(place / code) if code else ".")
+            alike = (one.guilty_hunks for one in order.likely if one.commit == result.commit)
+            result.cure = cure_of(result.commit, reverts, test, next(filter(None, alike), ()))
+    _mask(result, tester, keeps_lines=tomllib.loads(run.read_scenario()).get("keep_program", True))
+    if logs.parent == run.path:
+        note_guilty_hunks(run, order.cause, result)
+    return result, logs
+
+
+def find_program(run: RunFolder, here: Path) -> tuple[Project | None, Path, Path]:
+    """Return the project of `run`, the top of its repository, and the path between the two.
+
+    The reference cluster has no project. Raises UserMistake.
+    """
+    if code := subject_of_run(run).own_code:
+        return None, *_find_checkout(code)
+    return _find_project(run, here)
+
+
+def note_guilty_hunks(run: RunFolder, cause: Cause, result: Bisection) -> None:
+    """Tell a run and its shrunk form where ``replay --debug`` should stop."""
+    for one in {run.path, smallest_run(run, cause).path} if result.guilty_hunks else ():
+        known = read_explanation(one).guilty_hunks
+        add_to_explanation(one, guilty_hunks=known | {cause.signature.words: result.guilty_hunks})
+
+
+def _tester(
+    order: Order, clone: Clone, home: tuple[Path, Path], project: Project | None, logs: Path
+) -> CommitTester:
+    """`home` is the top of the repository, and the path from there to the program."""
+    repository, place = home
+    here = order.here if order.here.is_relative_to(repository) else repository
+    question: dict[str, Any] = {
+        "run": str(order.run.path.absolute()),
+        "cause": order.cause,
+        "root": str(clone.folder / place),
+        "reach": order.reach,
+    }
+    setting: dict[str, Any] = {
+        "clone": clone,
+        "original": repository / place,
+        "build_folder": clone.folder / here.relative_to(repository),
+        "logs": logs,
+        "end_s": order.end_s,
+        "made": order.made,
+    }
+    if project is None:
+        asked = ClusterRequest(**question, code=subject_of_run(order.run).own_code)
+        return CommitTester(work=run_cluster_commit, request=asked, **setting)
+    today = _todays_files(project, order.run, repository / place)
+    own = {name: today.rules[file] for name, file in project.extensions.items()}
+    request = Request(**question, project=project, jobs=order.jobs, extensions=own)
+    return SystemTester(work=run_commit, request=request, today=today, build=order.build, **setting)
+
+
+def _mask(result: Bisection, tester: CommitTester, *, keeps_lines: bool) -> None:
+    """Results are published. A run that keeps no copy of its program gets none of its lines."""
+    masked = tester.masked
+    result.candidates = {commit: masked(subject) for commit, subject in result.candidates.items()}
+    result.tested = [replace(one, subject=masked(one.subject)) for one in result.tested]
+    for place, hunk in enumerate(hunks := result.cure.hunks if result.cure else []):
+        lines = tuple(replace(one, text=masked(one.text)) for one in hunk.lines if keeps_lines)
+        hunks[place] = replace(hunk, lines=lines, more_lines=hunk.more_lines if lines else 0)
 
 
 def _todays_files(project: Project, run: RunFolder, original: Path) -> TodaysFiles:
@@ -109,13 +167,7 @@ def _check_cluster_run(run: RunFolder, cause: Cause, build: str) -> None:
     if build:
         raise UserMistake("--build: the reference cluster has nothing to build; leave it out")
     reproducer = smallest_run(run, cause)
-    scenario = load_scenario(reproducer.read_scenario(), known_in(reproducer))
-    if not scenario.simulated:
-        raise UserMistake(
-            f"{run.path} ran in real time, and the reference cluster is bisected in simulation; "
-            f"first run: {CALLED} shrink {shlex.quote(str(run.path))}"
-        )
-    require_encryption(scenario)
+    require_encryption(load_scenario(reproducer.read_scenario(), known_in(reproducer)))
 
 
 def _find_checkout(code: str) -> tuple[Path, Path]:
@@ -128,20 +180,17 @@ def _find_checkout(code: str) -> tuple[Path, Path]:
     return top, HOME.resolve().relative_to(top)
 
 
-def _find_project(run: RunFolder) -> tuple[Project, Path, Path]:
-    """Return the project of `run`, the top of its repository, and the path between the two.
-
-    The current repository comes first, because the run may be from another machine.
-    """
+def _find_project(run: RunFolder, here: Path) -> tuple[Project, Path, Path]:
+    """The repository around `here` comes first, because the run may be from another machine."""
     project = read_project(run.path)
     if project is None:
         raise UserMistake(
             f"{run.path}: the run has recorded no program of yours; bisect needs a run of a system "
             "whose file or program is in your repository"
         )
-    current = top_of(Path.cwd())
+    current = top_of(here)
     roots = [current / project.place] if current else []
-    for root in [*roots, Path(project.root), Path.cwd()]:
+    for root in [*roots, Path(project.root), here]:
         if (root / project.main).exists() and (top := top_of(root)):
             return project, top, root.resolve().relative_to(top)
     raise UserMistake(f"found no git repository with {project.main}; run bisect in your checkout")

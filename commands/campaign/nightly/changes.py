@@ -10,7 +10,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from cluster.systems.secrets_around import secrets_around
-from commands.campaign.project.commits import commits_between, past_of_file
+from commands.campaign.project.commits import commits_between, commits_of_lines, text_at
 from commands.campaign.subjects.catalogue import subject_of_run
 from commands.campaign.subjects.known_names import known_in
 from harness.errors import HarnessError
@@ -18,12 +18,14 @@ from harness.manual import HOME
 from harness.records.changes import ChangedFiles, Changes, Hunk, hunks_of
 from harness.records.explanation import add_to_explanation
 from harness.records.night_causes import KnownCause
+from harness.records.night_evidence import Commit
 from harness.records.night_plan import NightPlan, Step
 from harness.records.shrunk import shrunk_for
 from harness.scenario import load_scenario
 from harness.store import RunFolder
+from reports.wording import counted
 
-_COMMITS_MAX, _HUNKS_MAX = 50, 60
+_COMMITS_MAX, _HUNKS_MAX, _DROPPED_MAX = 50, 60, 5
 
 
 def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) -> None:
@@ -32,9 +34,10 @@ def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) ->
     if not (good and step.commit.id and cause.example.run and run.path.is_dir()):
         return
     systems = [Path(one.system).parent for one in step.scenarios if Path(one.system).is_absolute()]
-    logs = (commits_between(one, good, step.commit) for one in (*systems, Path(step.folder), HOME))
-    commits = next((log for log in logs if log is not None), None)
-    if commits is None:
+    for folder in (*systems, Path(step.folder), HOME):
+        if (commits := commits_between(folder, good, step.commit)) is not None:
+            break
+    else:
         remark = "The repository lacks that commit. In a shallow clone, fetch more of the history."
         add_to_explanation(run.path, changes=Changes(since=good, remark=remark))
         return
@@ -43,13 +46,22 @@ def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) ->
     with suppress(HarnessError):  # an exploration has no such run, and an old one may not load
         hunks = _hunks(cause, run, commits)
     more = {"commits": len(commits[_COMMITS_MAX:]), "changes": len(hunks[_HUNKS_MAX:])}
+    remarks = [f"Further {what}: {count:,}." for what, count in more.items() if count]
+    if dropped := commits_between(folder, step.commit.id, Commit(good)):
+        names = "; ".join(
+            f"{one.id[:7]} {mask.text(one.subject)}" for one in dropped[:_DROPPED_MAX]
+        )
+        remarks.append(
+            "Tonight's commit is not based on that one. The branch has lost or rewritten "
+            f"{counted(len(dropped), 'commit')}, the newest first: {names}"
+        )
     changes = Changes(
         since=good,
         commits=tuple(
             replace(one, subject=mask.text(one.subject)) for one in commits[:_COMMITS_MAX]
         ),
         hunks=tuple(hunks[:_HUNKS_MAX]),
-        remark=" ".join(f"Further {what}: {count:,}." for what, count in more.items() if count),
+        remark=" ".join(remarks),
     )
     add_to_explanation(run.path, changes=changes)
 
@@ -65,6 +77,6 @@ def _hunks(cause: KnownCause, run: RunFolder, commits: Sequence[ChangedFiles]) -
     executed = subject.executed_lines(load_scenario(run.read_scenario(), known_in(run)), run, files)
     hunks: list[Hunk] = []
     for file, lines in (executed or {}).items():
-        old, blamed = past_of_file(HOME, file, cause.good_commit)
+        old, blamed = text_at(HOME, file, cause.good_commit), commits_of_lines(HOME, file)
         hunks += hunks_of(file, old, (HOME / file).read_text(encoding="utf-8"), lines, blamed)
     return sorted(hunks, key=lambda hunk: (not hunk.is_executed, bool(hunk.function)))

@@ -15,7 +15,7 @@ from cluster.systems.secrets_around import kept_variables, secrets_around
 from cluster.systems.system import System
 from commands.campaign.nightly.exploration import request_of
 from commands.campaign.nightly.plan import PlanContext, load_plan, name_and_build
-from commands.campaign.nightly.project import Build, build, commit_of
+from commands.campaign.nightly.project import Build, build, with_commit
 from commands.campaign.project.systems import load_system
 from commands.campaign.run.places import Say
 from commands.campaign.subjects.known_names import known
@@ -56,7 +56,7 @@ def build_and_load(
     systems = _systems_of(loaded)
     kept = frozenset(name for system in systems for name in kept_variables(system))
     images = _built_images(loaded, systems, began_s) if build_command else None
-    steps = tuple(replace(one, commit=commit_of(one), built_images=images) for one in loaded.steps)
+    steps = tuple(replace(with_commit(one), built_images=images) for one in loaded.steps)
     built = built.masked(secrets_around(plan.parent, kept=kept).mask())
     return replace(loaded, steps=steps, keep_variables=kept), built
 

@@ -1,4 +1,4 @@
-"""The course of a night: run the entries of a plan one after the other, and write its pages.
+"""The course of a night: run the entries of a plan one after the other, and bisect their causes.
 
 The outcome of each entry goes to a journal, so that the same command continues an interrupted
 night. The pages are written after every entry, so that an interrupted night has them too.
@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from cluster.systems.secrets_around import secrets_around
 from cluster.worlds.masked_folder import masking
+from commands.campaign.nightly.bisecting import bisect_causes
 from commands.campaign.nightly.causes import study_causes, try_known_causes
 from commands.campaign.nightly.entry import LOG_FILE, EntryOutput
 from commands.campaign.nightly.entry_budget import run_within_budget
@@ -58,7 +59,15 @@ def run_night(
             (night.path / "build.txt").write_text(built.output, encoding="utf-8")
         if built.failure:
             _fail_entries(plan, night, journal, built)
-        _run_entries(plan, night, journal, bar, store=store, scheduler=scheduler, output=output)
+        try:
+            _run_entries(plan, night, journal, bar, store=store, scheduler=scheduler, output=output)
+            bisect_causes(plan, night, bar)
+        except KeyboardInterrupt:  # a CI job that is cancelled keeps only the memory
+            save_memory(store, plan.name, has_ended=False)
+            write_pages(plan, night)
+            raise
+        journal.write(Ended())
+        _finish_night(plan, night, store, bar)
     return night
 
 
@@ -79,7 +88,7 @@ def _run_entries(
     scheduler: str,
     output: NightOutput,
 ) -> None:
-    """Run the entries that are not finished. The pages are written after Ctrl-C too."""
+    """Run the entries that are not finished."""
     progress = night.progress()
     if progress.attempts:
         bar.say(
@@ -101,7 +110,7 @@ def _run_entries(
                 folder = night.step(number)
                 outcome = run_within_budget(
                     step,
-                    progress.began_s,
+                    progress.seed,
                     store,
                     folder,
                     scheduler,
@@ -110,7 +119,6 @@ def _run_entries(
                 )
         except KeyboardInterrupt:
             journal.write(Stopped(number))
-            write_pages(plan, night)
             raise
         journal.write(Done(number, outcome))
         write_pages(plan, night)
@@ -118,15 +126,12 @@ def _run_entries(
         bar.say(f"{step.name}: {row.grade} in {outcome.wall_s:.1f} s")
         study_causes(plan, number, night, bar, output.notice)
         save_memory(store, plan.name, has_ended=False)
-    journal.write(Ended())
-    save_memory(store, plan.name)
-    write_pages(plan, night)
-    _finish_night(plan, night, store, bar)
-    bar.at(len(plan.steps), "done")
 
 
 def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progress) -> None:
-    """Draw the trends, delete old runs that passed, and send the summary, as the plan says."""
+    """Write memory and pages, delete old runs that passed, and send the summary."""
+    save_memory(store, plan.name)
+    write_pages(plan, night)
     # Nobody watches a night, so it installs nothing for a picture.
     can_plot = is_installed("matplotlib") and is_installed("pandas")
     if len(nights_of(store, plan.name)) > 1 and can_plot:
@@ -142,3 +147,4 @@ def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progres
     if plan.webhook:
         failure = post_summary(plan.webhook, night.summary.read_text(encoding="utf-8"))
         bar.say(f"the summary was not sent: {failure}" if failure else "the summary was sent")
+    bar.at(len(plan.steps), "done")

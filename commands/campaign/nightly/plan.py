@@ -87,12 +87,14 @@ class _File(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     """The whole file. `shrink` is the time for each failing run (``0s``: none), `keep` the age up
     to which runs that passed are kept (empty: for ever), `webhook` an address for the summary.
     `build` is a shell command, and `accept` the file of accepted causes for searches and runs.
+    `bisect` is the time to find the commits of all causes (``0s``: none).
     """
 
     name: Annotated[str, msgspec.Meta(pattern=_NAME, max_length=100, description=_NAME_IN_WORDS)]
     build: str = ""
     accept: str = ""
     shrink: _Duration = "1m"
+    bisect: _Duration = ""
     keep: _Duration = ""
     webhook: Annotated[
         str, msgspec.Meta(pattern=r"^(https?://\S+)?$", description="an http(s) URL")
@@ -149,7 +151,8 @@ def load_plan(text: str, about: PlanContext) -> NightPlan:
         name=file.name,
         text=text,
         steps=tuple(steps.values()),
-        shrink_s=0.0 if file.shrink == "0s" else _seconds(file.shrink, "shrink"),
+        shrink_s=_seconds_or_zero(file.shrink, "shrink"),
+        bisect_s=_seconds_or_zero(file.bisect, "bisect") if file.bisect else None,
         keep_s=_seconds(file.keep, "keep") if file.keep else 0.0,
         webhook=file.webhook,
         build=file.build,
@@ -307,6 +310,10 @@ def _scenario(what: str, world: str, changes: Mapping[str, Any], about: PlanCont
     check_names(scenario, about.known)
     subject_of(scenario.system).check(scenario)
     return scenario
+
+
+def _seconds_or_zero(text: str, key: str) -> float:
+    return 0.0 if text == "0s" else _seconds(text, key)
 
 
 def _seconds(text: str, key: str = "budget") -> float:

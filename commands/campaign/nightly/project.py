@@ -10,11 +10,19 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.masking.mask import Mask
-from commands.campaign.project.commits import commit_in, commit_of_checkout, commit_of_system
+from commands.campaign.project.commits import (
+    commit_in,
+    commit_of_checkout,
+    commit_of_system,
+    why_no_commit,
+)
 from commands.campaign.project.keeping import Used, project_of
 from commands.campaign.subjects.catalogue import subject_of
-from harness.records.night_evidence import Commit, digest
+from harness.manual import HOME, IN_CHECKOUT
+from harness.records.night_evidence import digest
 from harness.records.night_plan import NightPlan, Step
 
 BUILD_MAX_S: Final = 2 * 3600
@@ -56,13 +64,20 @@ def inputs_of(plan: NightPlan, store: Path) -> str:
     return digest(inputs)
 
 
-def commit_of(step: Step) -> Commit:
-    """Return the commit of the repository that has the entry's program, or else the plan."""
+def with_commit(step: Step) -> Step:
+    """Give an entry the commit of the repository that has its program, or else the plan."""
+    folders = [Path(step.folder)]
     for scenario in step.scenarios[:1]:
         is_ours = subject_of(scenario.system).own_code
         if (commit := commit_of_checkout() if is_ours else commit_of_system(scenario.system)).id:
-            return commit
-    return commit_in(Path(step.folder))
+            return replace(step, commit=commit)
+        if is_ours and IN_CHECKOUT:
+            folders.append(HOME)
+        elif Path(scenario.system).is_absolute():
+            folders.append(Path(scenario.system).parent)
+    if (commit := commit_in(folders[0])).id:
+        return replace(step, commit=commit)
+    return replace(step, why_no_commit=why_no_commit(folders))
 
 
 def build(command: str, folder: Path) -> Build:

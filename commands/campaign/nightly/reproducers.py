@@ -25,6 +25,7 @@ from commands.campaign.nightly.observer import (
     reproducer_of,
     with_run,
 )
+from commands.campaign.repeating.neighbours import deciding_run
 from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.runner import Order, Runner
@@ -34,6 +35,7 @@ from harness.checkers.signature import Cause
 from harness.code_version import release
 from harness.errors import HarnessError, RunFailed, UserMistake
 from harness.records.failure_cause import causes_of, fails_for
+from harness.records.fix_evidence import Lack
 from harness.records.night_causes import KnownCause, needed_of_reproducer
 from harness.records.night_evidence import Sample, SeenCause
 from harness.records.night_sightings import SCENARIO_KEYS
@@ -105,8 +107,8 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
     runner: Runner
     observer: Observer
     end_s: float
-    _records: dict[tuple[Path, int], RunRecord] = {}
-    """By reproducer and seed: the causes that one run has shown share its repeats."""
+    _records: dict[tuple[Path, bytes], RunRecord] = {}
+    """By reproducer and scenario: the causes that one run has shown share its repeats."""
 
     def try_all(self, causes: Sequence[KnownCause], *, are_seen: bool) -> None:
         """Try `causes`. If they `are_seen` already, only their rates are measured."""
@@ -136,14 +138,24 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             yield record
         sample = self.observer.reproduced[cause.signature]
         seed = max(repeatable.seed, cause.reproducer.last_seed)
+
+        def run_once(scenario: Scenario) -> RunRecord:
+            return self._run_once(run, Attempt(1, scenario))
+
+        def judged(record: RunRecord) -> tuple[Lack | None, Mapping[str, Any]]:
+            is_exact = bool(repeatable.faults)
+            return lack_of(record, cause, failed, has_exact_faults=is_exact), record.facts
+
         while needs_more_runs(cause, sample, is_seen=is_seen):
             seed += 1
-            record = self._run_once(run, Attempt(1, replace(repeatable, seed=seed)))
+            seeded = replace(repeatable, seed=seed)
+            own = run_once(seeded)
+            record = deciding_run(seeded, own, failed.facts, run=run_once, judged=judged)
             is_hit = self._shows(record, cause)
             is_seen = is_seen or is_hit
             shown = causes_in(record, self.causes)
             may_hide = any(stands_for(cause.example, seen) for seen in shown)
-            lack = lack_of(record, cause, failed, has_exact_faults=bool(repeatable.faults))
+            lack, _ = judged(record)
             clean = not (lack or may_hide)
             sample = with_run(sample, seed, is_hit=is_hit, is_clean=clean)
             self.observer.reproduced[cause.signature] = sample
@@ -175,7 +187,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         return Attempt(1, stored, recorded=run.read_tape()), repeatable
 
     def _run_once(self, reproducer: RunFolder, attempt: Attempt) -> RunRecord:
-        key = (reproducer.path, attempt.scenario.seed)
+        key = (reproducer.path, msgspec.json.encode(attempt.scenario))
         if key not in self._records:
             self._records[key] = self._run(attempt)
         return self._records[key]

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -10,6 +12,8 @@ from commands.campaign.project.git import git_output
 from harness.manual import HOME, IN_CHECKOUT
 from harness.records.changes import ChangedFiles
 from harness.records.night_evidence import Commit
+
+_TRUST = re.compile(r"git config .*safe\.directory .*")
 
 
 def commit_in(folder: Path) -> Commit:
@@ -23,6 +27,21 @@ def commit_in(folder: Path) -> Commit:
         return Commit()
     commit, _, subject = head.partition(" ")
     return Commit(commit, subject, is_dirty=bool(changes))
+
+
+def why_no_commit(folders: Sequence[Path]) -> str:
+    """Return why `commit_in` has none for any of `folders`."""
+    reason = "the program and the plan are in no git repository"
+    for folder in folders:
+        try:
+            _git(folder, "rev-parse", "--git-dir")
+            reason = "the repository has no commit of the program"
+        except OSError:
+            return "git is not installed"
+        except subprocess.CalledProcessError as error:
+            if advice := _TRUST.search(error.stderr.decode(errors="replace")):
+                return f"git distrusts a repository of another user; first run: {advice[0]}"
+    return reason
 
 
 def commit_of_system(system: str) -> Commit:
@@ -43,7 +62,7 @@ def commits_between(folder: Path, good: str, bad: Commit) -> list[ChangedFiles] 
     """Return the commits after `good`, newest first; None if this repository lacks either."""
     listing = ["--no-show-signature", "--name-only", "--format=%x00%H %s", f"{good}..{bad.id}"]
     try:
-        log = _git(folder, "log", *listing, "--")
+        log = _git(folder, "log", "--no-color", *listing, "--")
         dirty = _git(folder, "diff", "--name-only", bad.id, "--") if bad.is_dirty else ""
     except (OSError, subprocess.CalledProcessError):
         return None
@@ -55,13 +74,20 @@ def commits_between(folder: Path, good: str, bad: Commit) -> list[ChangedFiles] 
     return commits
 
 
-def past_of_file(folder: Path, file: str, commit: str) -> tuple[str, list[str]]:
-    """Return the text of a file at `commit`, and the last commit of each of its present lines."""
-    text, blame = "", ""
-    with suppress(subprocess.CalledProcessError):  # it may be new
-        blame = _git(folder, "blame", "-s", "--", file)
-        text = _git(folder, "show", f"{commit}:./{file}") + "\n"
-    return text, [line.partition(" ")[0].lstrip("^") for line in blame.split("\n")]
+def text_at(folder: Path, file: str, commit: str) -> str:
+    """Return the text of a file at `commit`; ``""`` if the repository lacks it."""
+    with suppress(OSError, subprocess.CalledProcessError):
+        return git_output(folder, "cat-file", "blob", f"{commit}:./{file}").decode(errors="replace")
+    return ""
+
+
+def commits_of_lines(folder: Path, file: str) -> list[str]:
+    """Return the last commit of each line of a file; nothing if git does not know it."""
+    with suppress(subprocess.CalledProcessError):
+        # The user's settings may name a list of revisions that is missing, or change other formats.
+        blame = _git(folder, "blame", "--porcelain", "--no-ignore-revs-file", "--", file)
+        return re.findall(r"^([0-9a-f]{40,}) \d", blame, re.MULTILINE)
+    return []
 
 
 def _git(folder: Path, *arguments: str) -> str:

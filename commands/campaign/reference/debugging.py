@@ -9,29 +9,50 @@ from __future__ import annotations
 import pdb  # noqa: T100 - it is the subject of this module
 import sys
 from bdb import BdbQuit
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import count
 
 from cluster.worlds.reference.simulator.scheduler import DebuggerQuit
-from commands.campaign.reference.step_watch import Step, StepWatch, without_breakpoints
-from commands.campaign.reference.wrong_step import first_wrong_step, nearest_event
+from commands.campaign.reference.hunk_watch import Lines, lines_of_hunks, watching_lines
+from commands.campaign.reference.step_watch import (
+    Step,
+    StepWatch,
+    running_step,
+    without_breakpoints,
+)
+from commands.campaign.reference.wrong_step import (
+    Visit,
+    first_wrong_step,
+    last_visit,
+    nearest_event,
+)
 from commands.campaign.repeating.interface import Conclusion, Job, Look
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import chosen_cause, failure_of
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import summary
 from harness.errors import UserMistake
+from harness.records.explanation import read_explanation
 from harness.records.failure_cause import causes_of, findings_of
 from harness.scenario import Scenario
 from reports.wording import event_phrase
 
+_Tape = Mapping[str, list[int]]
+
 
 def debug(job: Job, scenario: Scenario, look: Look) -> Conclusion:
-    """Stop at the first wrong step, or at the one nearest to the time of `look`."""
-    if look.until_s is None:
-        failure_of(job.run, "stop at; give --until", UserMistake, job.cause)
+    """Stop at the first wrong step, or at the one nearest to the time of `look`. If a bisection has
+    found a guilty hunk, stop where a node enters it for the last time before the wrong step.
+    """
+    guilty = _guilty_lines(job) if look.until_s is None else {}
     recorded, watch = job.run.read_tape(), StepWatch(lambda _: None)
-    with job.progress("looking for the step", 0), without_breakpoints():
+    visits: list[Visit] = []
+    with (
+        job.progress("looking for the step", 0),
+        without_breakpoints(),
+        watching_lines(guilty, lambda node: visits.append(Visit(node, len(watch.step_of_event)))),
+    ):
         finished = watch.simulate(scenario, recorded, judge=look.until_s is None)
     trace = finished.trace
     is_same = finished.results.fingerprint == job.run.read_results().fingerprint
@@ -59,17 +80,28 @@ def debug(job: Job, scenario: Scenario, look: Look) -> Conclusion:
             "give a time from the report with --until"
         )
     event = trace[place]
-    lines.append(f"{event.node} is stopped at {event.at_ns / 1e9:.4f} s: {event_phrase(event)}")
-    debugger = _Debugger(watch.step_of_event[place], "\n".join(lines))
-    try:
-        with suppress(BdbQuit, DebuggerQuit):
-            StepWatch(debugger.on_step).simulate(scenario, recorded, judge=False)
-    finally:
-        debugger.detach()
+    node, step = event.node, f"at {event.at_ns / 1e9:.4f} s: {event_phrase(event)}"
+    if (visit := last_visit(visits, place, node, look.debugged or "")) is None:
+        lines += ["no node executes the guilty hunk before that"] if guilty else []
+        lines.append(f"{node} is stopped {step}")
+        _Debugger(watch.step_of_event[place], lines).stop_at_step(scenario, recorded)
+    else:
+        lines.append(f"{node} goes wrong {step}")
+        node = visits[visit].node
+        lines.append(f"{node} is stopped in the guilty hunk, at its last pass before that")
+        _Debugger(visit, lines).stop_in_lines(scenario, recorded, guilty)
     return Conclusion(
-        summary={"identical": is_same, "node": event.node, "until_ns": event.at_ns},
+        summary={"identical": is_same, "node": node, "until_ns": event.at_ns},
         text="the replay has ended",
         end="confirmed" if is_same else "unconfirmed",
+    )
+
+
+def _guilty_lines(job: Job) -> Lines:
+    """Raises UserMistake if the run has not failed."""
+    cause = failure_of(job.run, "stop at; give --until", UserMistake, job.cause)
+    return lines_of_hunks(
+        read_explanation(job.run.path).guilty_hunks.get(cause.signature.words, ())
     )
 
 
@@ -81,24 +113,38 @@ def _findings(job: Job, finished: Finished) -> list[Finding]:
 
 
 class _Debugger:
-    """Prompts at the step with this `number`."""
+    """Prompts at the step, or the visit of some lines, with this `number`."""
 
-    def __init__(self, number: int | None, heading: str) -> None:
-        self._number, self._heading = number, heading
+    def __init__(self, number: int | None, heading: Sequence[str]) -> None:
+        self._number, self._heading = number, "\n".join(heading)
         self._numbers = count()
         self._tracer_before = sys.gettrace()
         self._pdb = pdb.Pdb(nosigint=True, skip=[__name__, StepWatch.__module__])
         self._pdb.reset()
 
-    def on_step(self, step: Step) -> None:
+    def stop_at_step(self, scenario: Scenario, recorded: _Tape) -> None:
+        self._replay(scenario, recorded, self._count)
+
+    def stop_in_lines(self, scenario: Scenario, recorded: _Tape, lines: Lines) -> None:
+        with watching_lines(lines, lambda _: self._count(running_step())):
+            self._replay(scenario, recorded, lambda _: self._end_if_asked())
+
+    def _replay(self, scenario: Scenario, recorded: _Tape, on_step: Callable[[Step], None]) -> None:
+        try:
+            with suppress(BdbQuit, DebuggerQuit):
+                StepWatch(on_step).simulate(scenario, recorded, judge=False)
+        finally:
+            sys.settrace(self._tracer_before)
+
+    def _count(self, step: Step) -> None:
         if next(self._numbers) == self._number:
             self._pdb.message(self._heading)
             self._prompt(step)
+        self._end_if_asked()
+
+    def _end_if_asked(self) -> None:
         if self._pdb.quitting:  # also if the harness has caught the BdbQuit of a later prompt
             raise DebuggerQuit
-
-    def detach(self) -> None:
-        sys.settrace(self._tracer_before)
 
     def _prompt(self, step: Step) -> None:
         """`Pdb.set_trace` would stop only after the step, when its function may have returned."""

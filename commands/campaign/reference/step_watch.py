@@ -75,13 +75,13 @@ class StepWatch:
     def _watched_raft(self, base: Any) -> type:
         def assign(raft: Any, name: str, value: Any) -> None:
             if name == "role":
-                self._expect([RoleChanged], raft.id, _running(), role=value)
+                self._expect([RoleChanged], raft.id, running_step(), role=value)
             elif name == "commit":
-                self._expect([Committed], raft.id, _running(), index=value)
+                self._expect([Committed], raft.id, running_step(), index=value)
             base.__setattr__(raft, name, value)
 
         def decided(raft: Any, event: type[Event], **fields: Any) -> None:
-            self._expect([event], raft.id, _running(), **fields)
+            self._expect([event], raft.id, running_step(), **fields)
             base._decided(raft, event, **fields)  # noqa: SLF001 - this overrides it
 
         return _subclass(base, __setattr__=assign, _decided=decided)
@@ -89,7 +89,7 @@ class StepWatch:
     def _watched_machine(self, base: Any) -> type:
         def assign(machine: Any, name: str, value: Any) -> None:
             if name == "applied" and not self._is_decided:
-                self._expect([Applied], "", _running(), index=value)
+                self._expect([Applied], "", running_step(), index=value)
             elif name == "halted" and value is not None:
                 self._expect([Applied, Halted], "", _raised_or_running(), index=value.index)
             base.__setattr__(machine, name, value)
@@ -100,7 +100,7 @@ class StepWatch:
             def at_return(frame: FrameType, event: str, _value: object) -> None:
                 if event == "return" and frame.f_code.co_name == "decide":
                     self._is_decided = True
-                    self._expect([Applied], "", _running(), index=index)
+                    self._expect([Applied], "", running_step(), index=index)
 
             before = sys.getprofile()
             sys.setprofile(at_return)
@@ -130,7 +130,7 @@ class StepWatch:
         values = [getattr(event, name) for name in self._fields.get(kind, ())]
         node = "" if kind in (Applied, Halted) else event.node
         step = self._not_emitted.pop((kind, node, *values), None)
-        self.step_of_event.append(self._take(_running()) if step is None else step)
+        self.step_of_event.append(self._take(running_step()) if step is None else step)
 
     def _take(self, step: Step) -> int | None:
         if not step.frames:
@@ -165,7 +165,8 @@ def _with_subclass(make: Callable[..., Any], subclass: Callable[[Any], type]) ->
     return make_watched
 
 
-def _running() -> Step:
+def running_step() -> Step:
+    """Return where the node stands that has called this, by way of a hook."""
     stack = traceback.walk_stack(inspect.currentframe())
     return Step([call for call in stack if _takes_steps(call[0].f_code)])
 
@@ -181,7 +182,7 @@ def _raised_or_running() -> Step:
     """Return where the error was raised that a node is handling, with all its callers."""
     step = _raised()
     if not step.frames:
-        return _running()
+        return running_step()
     callers = traceback.walk_stack(step.frames[-1][0].f_back)
     own = [call for call in callers if _takes_steps(call[0].f_code)]
     return Step([*step.frames, *own], step.raised)

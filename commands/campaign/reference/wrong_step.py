@@ -22,6 +22,13 @@ class WrongStep(NamedTuple):
     found: Finding
 
 
+class Visit(NamedTuple):
+    """A node has entered a guilty hunk, when the trace had so many `events`."""
+
+    node: str
+    events: int
+
+
 def first_wrong_step(
     findings: Iterable[Finding],
     history: Sequence[Operation],
@@ -45,6 +52,15 @@ def first_wrong_step(
 def nearest_event(at_ns: int, trace: Sequence[Event], candidates: Sequence[int]) -> int | None:
     """Return the event nearest to a time, which may be a rounded one from a story."""
     return min(candidates, key=lambda place: abs(trace[place].at_ns - at_ns), default=None)
+
+
+def last_visit(visits: Sequence[Visit], place: int, node: str, only: str = "") -> int | None:
+    """Return the number of the last visit before an event of `node`: its own, or else another's.
+
+    With `only`, no other node counts.
+    """
+    before = [at for at, one in enumerate(visits) if one.events <= place and only in ("", one.node)]
+    return max(before, key=lambda at: (visits[at].node == node, at), default=None)
 
 
 def _is_of(found: Finding, event: Event) -> bool:

@@ -3,6 +3,7 @@
 import random
 import shutil
 import subprocess
+from math import inf
 from pathlib import Path
 
 import msgspec
@@ -13,10 +14,12 @@ from commands.campaign.bisect.bisection import bisect
 from commands.campaign.bisect.clone import cloned, commit_range
 from commands.campaign.bisect.commit_runs import Question
 from commands.campaign.bisect.commit_tester import CommitTester
-from commands.campaign.bisect.rules import Runs, mark_of
+from commands.campaign.bisect.rules import mark_of
 from commands.campaign.run.cutting_off import OutOfTime
 from harness.checkers.signature import Cause
 from harness.errors import UserMistake
+from harness.records import bisection
+from harness.records.bisection import Runs
 from harness.records.confidence import chance_of_missing, clean_runs_needed
 
 pytestmark = pytest.mark.slow
@@ -52,7 +55,7 @@ def bisected(repository, letters):
             if runs is None:
                 raise OutOfTime
             mark = mark_of(runs, needed or 1)
-            return rules.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
+            return bisection.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
 
         result = bisect(clone, good, bad, run)
     assert not clone.folder.exists()
@@ -76,7 +79,8 @@ def bisected(repository, letters):
         ("ggggBBBg", "not shown", ""),
         ("ggggBBBx", "not shown", ""),
         ("g??B", "budget", "321"),
-        ("???B", "budget", ""),
+        ("???B", "budget", "321"),
+        ("ggg?", "budget", "321"),
     ],
 )
 def test_a_commit_is_blamed_only_if_its_parent_was_good(repository, letters, end, candidates):
@@ -124,12 +128,15 @@ def test_the_runs_of_later_commits_know_how_often_the_bad_commit_has_missed(repo
     class Tester(CommitTester):
         def _ask(self, work, request, log):
             questions.append(request)
-            return msgspec.json.encode(Runs(hits=3, clean=2, with_fewer_faults=25)), 0
+            self._answer.write_bytes(
+                msgspec.json.encode(Runs(hits=8, clean=2, with_fewer_faults=50))
+            )
+            return 0
 
     request = Question(run="", cause=Cause("set", "lost"), root="")
     places = {"original": repository, "build_folder": tmp_path, "logs": tmp_path}
     with cloned(repository, good, bad) as clone:
-        tester = Tester(clone=clone, work=None, request=request, end_s=0, **places)
+        tester = Tester(clone=clone, work=None, request=request, end_s=inf, **places)
         tester.test(bad, None)
         tester.test(good, 5)
 
@@ -203,7 +210,7 @@ def test_a_commit_whose_large_file_is_lost_is_skipped(lfs_checkout, tmp_path):
     """Its log has the words of git."""
     shutil.rmtree(tmp_path / "hub/.git/lfs")
     good, bad = commit_range(lfs_checkout, "HEAD~1", "HEAD")
-    unused = dict.fromkeys(["work", "build_folder", "end_s"])
+    unused = {"work": None, "build_folder": None, "end_s": inf}
     unused["request"] = Question(run="", cause=Cause("set", "lost"), root="")
 
     with cloned(lfs_checkout, good, bad) as clone:

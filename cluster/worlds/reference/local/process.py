@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from cluster import reference
 from cluster.python_path import module_path
 from cluster.worlds.linux import linux_calls
 from cluster.worlds.reference.processes.host import AwaitedProcess, ExitCallback
@@ -41,7 +42,7 @@ class NodeProcess(AwaitedProcess):
                 stdout=output,
                 stderr=output,
                 cwd=config.parent,
-                env={**os.environ, "PYTHONPATH": module_path(), **environment},
+                env={**os.environ, "PYTHONPATH": module_path(reference), **environment},
                 process_group=0,
             )
         self.pid = self._popen.pid

@@ -1,0 +1,153 @@
+"""After its entries, a night looks for the commit and the hunks that have brought each cause."""
+
+from __future__ import annotations
+
+import os
+import time
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from commands.campaign.bisect.clone import last_common_commit
+from commands.campaign.bisect.job import Order, bisect_run, find_program, note_guilty_hunks
+from commands.campaign.run.places import ignore, reach_from_environment
+from commands.campaign.run.progress import Progress
+from commands.campaign.subjects.catalogue import subject_of
+from harness.code_version import release
+from harness.errors import HarnessError, UserMistake
+from harness.history.shown import printable
+from harness.records.bisection import Bisection
+from harness.records.night_bisections import KeptBisection, read_bisection, write_bisection
+from harness.records.night_causes import KnownCause
+from harness.records.night_evidence import digest
+from harness.records.night_folder import NightFolder
+from harness.records.night_memory import read_memory
+from harness.records.night_plan import NightPlan, Step
+from harness.records.project import Project
+from harness.records.shrunk import smallest_run
+from harness.store import RunFolder, open_run
+from reports.night_page import write_pages
+
+QUICK_BUDGET_S: Final = 170.0
+"""The default for simulated failures of the reference cluster. With the cleanup it is 3 minutes."""
+BUDGET_S: Final = 20 * 60.0
+_ON_REQUEST: Final = f'the plan needs bisect = "{BUDGET_S / 60:g}m" for that'
+
+
+def bisect_causes(plan: NightPlan, night: NightFolder, bar: Progress) -> None:
+    """Bisect the causes that fail the night, or go on with that. Raises KeyboardInterrupt."""
+    steps = {step.name: step for step in plan.steps}
+    memory = read_memory(night.store, plan.name)
+    causes = [one for one in memory.causes if memory.fails_night(one) and one.entry in steps]
+    # A reproducer that often fails needs few runs, and its result tells the others where to look.
+    causes.sort(key=lambda one: (not _is_quick(one, steps[one.entry]), -_rate(one)))
+    kept = [read_bisection(night.store, plan.name, cause) for cause in causes]
+    began_s = time.monotonic()
+    for cause, own in zip(causes, kept, strict=True):
+        step, keep = (
+            steps[cause.entry],
+            partial(write_bisection, night.store, plan.name, cause, own),
+        )
+        try:
+            if own.result and own.result.is_finished:  # its run may be a new copy
+                note_guilty_hunks(_run_of(cause, night), cause.example.cause, own.result)
+                continue
+            order = _order(plan, step, cause, _run_of(cause, night), own)
+            bar.say(f"{cause.entry}: looking for the commit of {printable(cause.signature)}")
+            budget_s = plan.bisect_s or (QUICK_BUDGET_S if _is_quick(cause, step) else BUDGET_S)
+            likely = [one.result for one in kept if one.result and one is not own]
+            own.result, _ = bisect_run(order(end_s=began_s + budget_s, likely=likely, keep=keep))
+            own.reason = ""
+        except (HarnessError, OSError) as error:
+            own.reason = str(error).partition("\n")[0]
+        keep()
+        if own.result and _was_interrupted(own.result):
+            raise KeyboardInterrupt
+        write_pages(plan, night)
+
+
+def _run_of(cause: KnownCause, night: NightFolder) -> RunFolder:
+    if not cause.example.can_run:
+        raise UserMistake("it has no scenario that could be run on other commits")
+    return open_run(night.store / cause.example.run)
+
+
+def _order(
+    plan: NightPlan, step: Step, cause: KnownCause, run: RunFolder, kept: KeptBisection
+) -> partial[Order]:
+    """Begin `kept`, unless it can go on. Raises UserMistake with the reason why it cannot."""
+    if plan.bisect_s == 0:
+        raise UserMistake('the plan has bisect = "0s"')
+    if not step.commit.id:
+        raise UserMistake(step.why_no_commit)
+    if not cause.good_commit:
+        raise UserMistake(
+            "no earlier night has tested another commit; if one has passed this commit, "
+            "only chance had hidden it"
+        )
+    here = Path(step.folder).resolve()
+    project, repository, _ = find_program(run, here)
+    build = plan.build if project else ""
+    if project and plan.bisect_s is None:
+        _require_own_program(project, step)
+    if build and not here.is_relative_to(repository):
+        raise UserMistake(
+            "the plan lies outside the repository, so its build cannot run in a clone"
+        )
+    basis = digest([smallest_run(run, cause.example.cause).read_scenario(), build, release()])
+    if kept.basis != basis or not last_common_commit(repository, kept.good, kept.bad):
+        kept.bad = cause.last_seen.commit.id
+        kept.good = _good_commit(repository, cause.good_commit, kept.bad)
+        kept.basis, kept.made = basis, {}
+    return partial(
+        Order,
+        run=run,
+        cause=cause.example.cause,
+        revisions=(kept.good, kept.bad),
+        here=here,
+        build=build,
+        with_hunks=True,
+        jobs=os.cpu_count() or 1,
+        reach=reach_from_environment(os.environ),
+        say=ignore,
+        made=kept.made,
+    )
+
+
+def _require_own_program(project: Project, step: Step) -> None:
+    """A build in the clone must not replace what the user has installed by an old version."""
+    if project.files.keys() <= {project.main, *project.extensions.values()}:
+        raise UserMistake(f"its program does not come from the repository; {_ON_REQUEST}")
+    if step.built_images:
+        raise UserMistake(
+            f"the build would give the names of your images to old ones; {_ON_REQUEST}"
+        )
+
+
+def _good_commit(repository: Path, tested: str, bad: str) -> str:
+    """After a rebase or a reset, the last commit that both have may be good too."""
+    good = last_common_commit(repository, tested, bad)
+    if not good:
+        raise UserMistake(
+            f"the repository lacks the commits from {tested[:7]} to {bad[:7]}; "
+            "in a shallow clone, fetch all of the history"
+        )
+    if good == bad:
+        raise UserMistake(
+            f"the branch went back to an ancestor of the last good commit, {tested[:7]}"
+        )
+    return good
+
+
+def _is_quick(cause: KnownCause, step: Step) -> bool:
+    return cause.example.world == "sim" and all(
+        subject_of(one.system).quick_seeds for one in step.scenarios
+    )
+
+
+def _rate(cause: KnownCause) -> float:
+    return cause.reproducer.hits / (cause.reproducer.runs + 1)
+
+
+def _was_interrupted(result: Bisection) -> bool:
+    return (result.cure or result).end == "interrupted"

@@ -1,0 +1,116 @@
+"""The crash points that other code has in place of one that it never reaches. Pure.
+
+A bug may add the very step at which its reproducer crashes a node. Code without the bug then passes
+without that crash, and so does code that only has another name for the file. So the same seed is
+run with the crash at each point nearby. One of these shows the bug behind its new name.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from fnmatch import fnmatchcase
+from typing import Any, Final, TypeVar
+
+from msgspec.structs import replace
+
+from harness.checkers.run.crash_facts import has_struck_alike
+from harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH
+from harness.records.fix_evidence import NO_FAULTS, NO_RULE, Lack
+from harness.scenario import FaultEntry, Scenario
+
+_Run = TypeVar("_Run")
+_Facts = Mapping[str, Any]
+_Moved = tuple[bool, FaultEntry]
+"""A fault with its crash at another point, and whether that is one of the nearest."""
+
+NEIGHBOURS_MAX: Final = 30
+"""If there are more, none is tried: a part of them would prove nothing."""
+
+
+def deciding_run(
+    scenario: Scenario,
+    own: _Run,
+    failed: _Facts,
+    *,
+    run: Callable[[Scenario], _Run],
+    judged: Callable[[_Run], tuple[Lack | None, _Facts]],
+) -> _Run:
+    """Return the run that counts for the seed of `scenario`, whose `own` run is made.
+
+    If that has passed without a crash of the run that has `failed`, it is the first neighbour that
+    does not pass, or else one that is evidence of a fix. Farther neighbours are tried only if the
+    code reaches none of the nearest. `judged` returns what a run lacks, and its facts.
+    """
+    lack, facts = judged(own)
+    if lack not in (NO_FAULTS, NO_RULE) or has_struck_alike(facts, failed):
+        return own
+    for neighbours in _nearest_and_farther(scenario, facts, failed):
+        if len(neighbours) > NEIGHBOURS_MAX:
+            break
+        clean = []
+        for other in map(run, neighbours):
+            lack, _ = judged(other)
+            if lack is None:
+                clean.append(other)
+            elif lack not in (NO_FAULTS, NO_RULE):
+                return other
+        if clean:
+            return clean[0]
+    return own
+
+
+def _nearest_and_farther(
+    scenario: Scenario, facts: _Facts, failed: _Facts
+) -> tuple[list[Scenario], list[Scenario]]:
+    found: tuple[list[Scenario], list[Scenario]] = [], []
+    for place, fault in enumerate(scenario.faults):
+        for is_nearest, moved in _moved(fault, facts, failed):
+            faults = _with(scenario.faults, place, moved)
+            found[not is_nearest].append(replace(scenario, faults=faults))
+    return found
+
+
+def _moved(fault: FaultEntry, facts: _Facts, failed: _Facts) -> Iterator[_Moved]:
+    value = fault.value
+    if "point" in value and value.get("action") != "error":
+        for is_nearest, point, nth in _points(value["point"], value.get("nth", 1), facts, failed):
+            yield is_nearest, replace(fault, value={**value, "point": point, "nth": nth})
+    for place, step in enumerate(value.get("steps", ())):
+        for is_nearest, words in _steps(shlex.split(step), facts, failed):
+            steps = _with(value["steps"], place, shlex.join(words))
+            yield is_nearest, replace(fault, value={**value, "steps": steps})
+
+
+def _steps(words: list[str], facts: _Facts, failed: _Facts) -> Iterator[tuple[bool, list[str]]]:
+    """On a disk, the nearest crashes are at the same operation on each kind of file."""
+    if words[0] == "arm-point":
+        for is_nearest, point, nth in _points(words[3], int(words[4]), facts, failed):
+            yield is_nearest, [*words[:3], point, str(nth)]
+    elif words[0] == "arm-disk":
+        when, missed, number = words[3], " ".join(words[4:]), int(words[6])
+        for step, count in facts.get(IN_PLACE_OF_CRASH, {}).get(missed, {}).items():
+            operation, files = step.split(" ", 1)
+            if when != "during" or operation == "write":  # nothing else can be torn
+                yield operation == words[4], [*words[:4], operation, files, str(min(number, count))]
+
+
+def _points(
+    pattern: str, nth: int, facts: _Facts, failed: _Facts
+) -> Iterator[tuple[bool, str, int]]:
+    """Yield the earlier passes of a named point that was missed, and the others of its family."""
+    # A bisection must import the nodes of its commit first.
+    from nemesis.reference.point_names import points_matching  # noqa: PLC0415
+
+    def hits(of: _Facts) -> int:
+        counts = of.get("crash_points_hit", {})
+        return sum(count for point, count in counts.items() if fnmatchcase(point, pattern))
+
+    if hits(facts) < hits(failed):
+        yield from ((True, pattern, earlier) for earlier in range(1, nth))
+        family = points_matching(f"{pattern.partition('.')[0]}.*")
+        yield from ((False, point, 1) for point in family if not fnmatchcase(point, pattern))
+
+
+def _with(items: Sequence[Any], place: int, item: object) -> list[Any]:
+    return [*items[:place], item, *items[place + 1 :]]

@@ -1,0 +1,116 @@
+"""What a bisection has found out about a cause: its commit, and the hunks of that. Data only."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from harness.checkers.signature import Cause
+from harness.records.changes import Hunk
+from harness.records.fix_evidence import MAY_BE_HIDDEN, NO_FAULTS, NO_RULE, UNPROVEN, Lack
+from harness.records.shrunk import FailureRate
+
+Mark = Literal["good", "bad", "skip"]
+"""The words of ``git bisect``."""
+End = Literal["found", "skipped", "not shown", "already there", "budget", "interrupted"]
+_UNFINISHED = ("budget", "interrupted")
+
+
+class Runs(msgspec.Struct, kw_only=True):
+    """What the runs of one commit have shown."""
+
+    hits: int = 0
+    clean: int = 0
+    at_neighbours: int = 0
+    """So many of the clean ones lacked a crash point of the failure, and passed at those nearby."""
+    with_fewer_faults: int = 0
+    """They passed, but lacked a fault or a crash point of the failure."""
+    without_rule: int = 0
+    """They passed, but did not evaluate the rule that the failure broke."""
+    masked: int = 0
+    """They failed for another cause, which may hide the one that is looked for."""
+    other_causes: list[Cause] = []
+    similar: str = ""
+    """One of these that may be the same bug in other words."""
+    unknown: int = 0
+    error: str = ""
+    """Why there are no further runs."""
+    by_own_harness: bool = False
+    """Of the reference cluster: whether today's harness could not run this commit."""
+
+    @property
+    def rate(self) -> FailureRate:
+        """The rate of the cause. A run with another cause counts as a miss, because it would be a
+        clean one in a commit that has only this bug.
+        """
+        return FailureRate(self.hits, self.hits + self.clean + self.masked)
+
+    @property
+    def total(self) -> int:
+        """The number of runs."""
+        return self.hits + self.clean + self.wasted
+
+    @property
+    def wasted(self) -> int:
+        """The number of runs that say nothing about the cause."""
+        return self.with_fewer_faults + self.without_rule + self.masked + self.unknown
+
+    @property
+    def runs_per_useful_run(self) -> float:
+        """The ratio of all runs to those that could have shown the cause."""
+        return self.total / (self.hits + self.clean) if self.hits else 1.0
+
+    def add(self, lack: Lack | None) -> None:
+        """Count a run that has not failed, which is clean only if it lacks no evidence."""
+        self.unknown += lack == UNPROVEN
+        self.masked += lack == MAY_BE_HIDDEN
+        self.clean += lack is None
+        self.with_fewer_faults += lack == NO_FAULTS
+        self.without_rule += lack == NO_RULE
+
+
+class TestedCommit(msgspec.Struct, frozen=True, kw_only=True):
+    """One step of a bisection. `log` has the output of its build and its runs."""
+
+    commit: str
+    subject: str
+    mark: Mark
+    runs: Runs
+    log: str
+
+
+class Cure(msgspec.Struct, kw_only=True):
+    """The fewest `hunks` of the guilty commit whose revert was shown to cure the cause."""
+
+    end: Literal["found", "none", "budget", "interrupted"] = "interrupted"
+    hunks: list[Hunk] = []
+    hunks_in_commit: int = 0
+    before: Runs = msgspec.field(default_factory=Runs)
+    """The runs of the guilty commit."""
+    reverted: Runs = msgspec.field(default_factory=Runs)
+    """Those without `hunks`."""
+
+
+class Bisection(msgspec.Struct, kw_only=True):
+    """The result, as ``--json`` prints it."""
+
+    end: End = "interrupted"
+    commit: str | None = None
+    """The first commit with the cause, if it was found."""
+    candidates: dict[str, str] = {}
+    """Each commit that may be the first -> its subject."""
+    confidence: float | None = None
+    tested: list[TestedCommit] = []
+    cure: Cure | None = None
+    """If the hunks of `commit` were asked for."""
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether more time would change nothing."""
+        return self.end not in _UNFINISHED and not (self.cure and self.cure.end in _UNFINISHED)
+
+    @property
+    def guilty_hunks(self) -> list[Hunk]:
+        """Those of `cure`, once no fewer of them are enough."""
+        return self.cure.hunks if self.cure and self.cure.end == "found" else []

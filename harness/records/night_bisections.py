@@ -1,0 +1,48 @@
+"""Where nights keep the bisection of each cause, so that the next night can go on with it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+
+from cluster.decoding import prepared
+from harness.records.bisection import Bisection, Runs
+from harness.records.night_causes import KnownCause
+from harness.records.night_evidence import digest
+from harness.records.night_memory import memory_folder
+from harness.store import write_atomically
+
+
+class KeptBisection(msgspec.Struct, kw_only=True):
+    """It has a `result`, or else a `reason` why there is none."""
+
+    good: str = ""
+    bad: str = ""
+    basis: str = ""
+    """A hash of the reproducer, the build and the release with which the runs were `made`."""
+    made: dict[str, Runs] = {}
+    result: Bisection | None = None
+    reason: str = ""
+
+
+def read_bisection(store: Path, plan: str, cause: KnownCause) -> KeptBisection:
+    """Return that of `cause`. One that is missing or damaged is empty, and so is made again."""
+    try:
+        content = _file(store, plan, cause).read_bytes()
+        return msgspec.json.decode(content, type=prepared(KeptBisection))
+    except (FileNotFoundError, msgspec.MsgspecError):
+        return KeptBisection()
+
+
+def write_bisection(store: Path, plan: str, cause: KnownCause, kept: KeptBisection) -> None:
+    """Store that of `cause`."""
+    file = _file(store, plan, cause)
+    file.parent.mkdir(parents=True, exist_ok=True)
+    write_atomically(file, msgspec.json.encode(kept))
+
+
+def _file(store: Path, plan: str, cause: KnownCause) -> Path:
+    """A cause that comes back has another good commit, and so a new bisection."""
+    name = digest([cause.entry, cause.signature, cause.good_commit])
+    return memory_folder(store, plan) / "bisections" / f"{name}.json"

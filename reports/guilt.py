@@ -1,0 +1,85 @@
+"""What a bisection has found, in the words that pages and the terminal share."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from harness.records.bisection import Bisection, Cure, TestedCommit
+from harness.records.changes import Hunk
+from reports.wording import counted
+
+_GOES_ON: Final = "the next night goes on"
+_ENDS_OF_A_NIGHT: Final = {
+    "skipped": "Some commits could not be judged, so it may have come with any of these:",
+    "budget": f"The time for bisecting has ended, and {_GOES_ON}. It came with one of these:",
+    "interrupted": f"The bisection was interrupted, and {_GOES_ON}. It came with one of these:",
+}
+
+
+def without_commit(result: Bisection) -> str:
+    """Return why the bisection of a night blames no commit. Its candidates may follow."""
+    if result.end == "already there":
+        return (
+            f"No commit is to blame: it shows in {result.tested[-1].commit[:7]} too, so it is "
+            "older than the last good night. Only chance had hidden it, unless something outside "
+            "of the repository has changed."
+        )
+    if result.end == "not shown":
+        bad = result.tested[0]
+        return (
+            f"No commit is blamed, because a clean checkout of {bad.commit[:7]} does not show it "
+            f"({runs_phrase(bad)}). It may be rare, or need a file that is not committed."
+        )
+    return _ENDS_OF_A_NIGHT[result.end]
+
+
+def hunk_phrase(hunk: Hunk) -> str:
+    """Return ``node/journal.py:41, in write``."""
+    return f"{hunk.place}, in {hunk.function}" if hunk.function else hunk.place
+
+
+def cure_sentence(cure: Cure) -> str:
+    """Return what was run to prove the hunks guilty, or why none is named."""
+    if cure.end == "none":
+        why = "no revert of its hunks was shown to cure it"
+        return f"No hunk is named: {why if cure.before.hits else 'it did not show again there'}."
+    if cure.end != "found":
+        left = len(cure.hunks) or cure.hunks_in_commit
+        return f"The search for the hunk has not ended; {counted(left, 'hunk')} to go."
+    these = "this hunk" if len(cure.hunks) == 1 else f"these {len(cure.hunks)} hunks"
+    rate, clean = cure.before.rate, cure.reverted.clean
+    sentence = (
+        f"The commit fails in {rate.failed} of {counted(rate.runs, 'run')}; "
+        f"with {these} reverted, in 0 of {clean}."
+    )
+    if cure.reverted.at_neighbours:
+        sentence += " That code lacks the crash point, so it was crashed at those nearby."
+    return sentence
+
+
+def cure_lines(cure: Cure) -> list[str]:
+    """Return the guilty hunks and their proof, for a summary."""
+    hunks: Sequence[Hunk] = cure.hunks if cure.end == "found" else ()
+    return [*(f"guilty hunk: {hunk_phrase(hunk)}" for hunk in hunks), cure_sentence(cure)]
+
+
+def runs_phrase(tested: TestedCommit) -> str:
+    """Return what the runs of a commit have shown."""
+    runs = tested.runs
+    parts = [f"shown by {runs.hits} of {runs.total} runs"] if runs.total else []
+    if runs.at_neighbours:
+        parts.append(f"{runs.at_neighbours} lacked the crash point, and passed at those nearby")
+    if runs.with_fewer_faults:
+        parts.append(f"{runs.with_fewer_faults} missed a fault or crash point")
+    if runs.without_rule:
+        parts.append(f"{runs.without_rule} did not evaluate the rule")
+    if runs.masked:
+        parts.append(f"{runs.masked} failed for another cause")
+    if runs.similar and tested.mark == "skip":
+        parts.append(f"it may be the same bug in other words: {runs.similar}")
+    if runs.unknown:
+        parts.append(f"{runs.unknown} proved nothing")
+    if runs.by_own_harness:
+        parts.append("in its own harness, because today's cannot run it")
+    return "; ".join([*parts, runs.error] if runs.error else parts)

@@ -1,0 +1,224 @@
+"""A night names the commit and the hunk of each cause of a small server in a git repository."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+pytestmark = [pytest.mark.slow, pytest.mark.real]
+
+PROGRAMS = Path(__file__).parents[1] / "support" / "programs"
+COMMAND = [sys.executable, "-P", "-m", "commands.cli"]
+BUILD = "mkdir -p build && cc -o build/tally tally.c"
+SCENARIO = """
+workload = "counter"
+system = "./tally.py"
+world = "sim"
+concurrency = 2
+rate = 100.0
+time_limit_s = 0.5
+options = {{ read_percent = 20, recovery_timeout_s = 1, failover_timeout_s = 1, final_timeout_s = 1 }}
+
+[[faults]]
+f = "episode"
+when = {{ kind = "at", time_s = 0.1 }}
+value.steps = {steps}
+"""
+IN_CHECKPOINT = ["arm-disk n1 power before truncate log 1", "await-crash"]
+TORN_WRITE = ["restore n1", "await-reads 2", "arm-disk n1 power during write log 1", "await-crash"]
+REPLAYS = ("if (r.index <= applied) continue;", "if (r.index < 0) continue;")
+"""A mistake: the log is applied twice after a crash in a checkpoint."""
+REFUSES = (
+    "            if (ftruncate(wal, at))",
+    '            DIE("torn\\n"); if (ftruncate(wal, at))',
+)
+HARMLESS = [("= 5381", "= 5387"), ("SLOTS 262144", "SLOTS 131072"), ("out[32]", "out[40]")]
+
+
+class Checkout:
+    """The server with one commit, and a store beside it."""
+
+    def __init__(self, top, steps):
+        self.folder, self.store = top / "checkout", top / "store"
+        self.folder.mkdir()
+        for name in ("tally.c", "tally.py"):
+            shutil.copy(PROGRAMS / name, self.folder)
+        (self.folder / "bugs.h").touch()
+        (self.folder / ".gitignore").write_text("build\n__pycache__\n*.toml\n")
+        self.set_steps(steps)
+        self.git("init", "-q")
+        self.commit("Begin")
+
+    def set_steps(self, steps):
+        (self.folder / "crash.toml").write_text(SCENARIO.format(steps=json.dumps(steps)))
+
+    def git(self, *words):
+        who = ["-c", "user.name=test", "-c", "user.email=test@localhost"]
+        return subprocess.check_output(["git", *who, *words], cwd=self.folder, text=True).strip()
+
+    def commit(self, subject, *edits):
+        file = self.folder / "tally.c"
+        for old, new in edits:
+            assert old in file.read_text()
+            file.write_text(file.read_text().replace(old, new))
+        self.git("add", "-A")
+        self.git("commit", "-q", "--allow-empty", "-m", subject)
+        return self.git("rev-parse", "HEAD")
+
+    def start_night(self, keys='bisect = "1h"', build=BUILD):
+        entry = '{ name = "crash", run = "crash.toml", budget = "1h" }'
+        plan = f'name = "n"\nbuild = "{build}"\nshrink = "0s"\n{keys}\nentries = [{entry}]\n'
+        (self.folder / "plan.toml").write_text(plan)
+        return subprocess.Popen(
+            [*COMMAND, "nightly", "plan.toml", "--quiet", "--store", self.store],
+            cwd=self.folder,
+            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # noqa: PLW1509
+        )
+
+    def night(self, *more, **named):
+        """Return the causes of a night."""
+        self.start_night(*more, **named).wait()
+        return json.loads(self.page("results.json"))["causes"]
+
+    def page(self, name):
+        return (max(self.store.glob("nights/n/2*")) / name).read_text()
+
+    def files(self):
+        return {path: path.stat().st_mtime_ns for path in self.folder.rglob("*")}
+
+
+def added_lines(cause):
+    hunks = cause["bisection"]["cure"]["hunks"]
+    return [line["text"].strip() for one in hunks for line in one["lines"] if line["sign"] == "+"]
+
+
+def test_a_night_names_the_commit_and_the_hunk_before_the_steps(tmp_path):
+    """The plan says nothing about bisecting. Harmless hunks share the commit."""
+    checkout = Checkout(tmp_path, IN_CHECKPOINT)
+    assert checkout.night("") == []
+    guilty = checkout.commit("Tidy <up>", REPLAYS, *HARMLESS[:2])
+    checkout.commit("Later", HARMLESS[2])
+
+    [cause] = checkout.night("")
+
+    assert (cause["bisection"]["commit"], added_lines(cause)) == (guilty, [REPLAYS[1]])
+    assert f"{guilty[:7]} Tidy <up>" in checkout.page("summary.txt")
+    assert "guilty hunk: tally.c:70" in checkout.page("summary.txt")
+    card = checkout.page("index.html").partition('class="entry cause')[2]
+    parts = ["<h3>", "Tidy &lt;up&gt;", "r.index &lt; 0", 'class="steps"', "Reproduce", "<details"]
+    assert sorted(parts, key=card.index) == parts
+
+
+@pytest.mark.long("variants")
+def test_two_mistakes_of_one_run_get_two_cards_once_their_hunks_are_known(tmp_path):
+    """Without a bisection they share one."""
+    checkout = Checkout(tmp_path, [*IN_CHECKPOINT, *TORN_WRITE])
+    checkout.night()
+    checkout.commit("One", REFUSES)
+    checkout.commit("Two", REPLAYS)
+
+    before, after = checkout.night('bisect = "0s"'), checkout.night()
+
+    assert len(before) == len(after) == 2
+    assert [len({one["card"] for one in causes}) for causes in (before, after)] == [1, 2]
+    blamed = {one["cause"]["checker"]: [*one["bisection"]["candidates"].values()] for one in after}
+    assert blamed["errors"] == ["One"]
+    assert "Two" in blamed["counter"]
+
+
+@pytest.mark.long("variants")
+def test_a_bug_that_is_older_than_the_last_green_night_blames_nobody(tmp_path):
+    """The first night has missed it."""
+    checkout = Checkout(tmp_path, ["kill n1"])
+    checkout.commit("Old", REPLAYS)
+    assert checkout.night() == []
+    checkout.commit("Innocent", *HARMLESS)
+    checkout.set_steps(IN_CHECKPOINT)
+
+    [cause] = checkout.night()
+
+    assert (cause["bisection"]["end"], cause["bisection"]["commit"]) == ("already there", None)
+    assert "older than the last good night" in checkout.page("index.html")
+    assert "since then" not in checkout.page("summary.txt")
+
+
+@pytest.mark.long("variants")
+def test_a_crash_point_that_only_the_bug_has_neither_blocks_nor_fakes_a_fix(tmp_path):
+    """The state is overwritten in place, and then that file is renamed."""
+    checkout = Checkout(tmp_path, ["kill n1"])
+    checkout.night()
+    in_place = ('open("state.new"', 'open("state"')
+    guilty = checkout.commit("In place", in_place)
+    checkout.set_steps(["sleep 1500", "arm-disk n1 kill before write state 2", "await-crash"])
+    causes = checkout.night()
+    assert {one["bisection"]["commit"] for one in causes} == {guilty}
+    assert causes[0]["bisection"]["cure"]["reverted"]["at_neighbours"]
+    checkout.set_steps(["kill n1"])
+
+    checkout.commit("Rename", ('"state"', '"image"'))
+    renamed = checkout.night()
+    checkout.commit("Mend", ('open("image", O_', 'open("state.new", O_'))
+    mended = checkout.night()
+
+    assert ({one["state"] for one in renamed}, {one["state"] for one in mended}) == (
+        {"open"},
+        {"fixed"},
+    )
+
+
+def with_a_build_that_waits(tmp_path):
+    """Return a red checkout whose first commit does not end its build while a file is there."""
+    checkout, hold = Checkout(tmp_path, IN_CHECKPOINT), tmp_path / "hold"
+    wait = f"test -e done || while test -e {hold}; do touch {hold}.reached; sleep 0.1; done"
+    build = f"{wait}; {BUILD}"
+    checkout.night(build=build)
+    (checkout.folder / "done").touch()
+    checkout.commit("Guilty", REPLAYS)
+    checkout.commit("Innocent")
+    hold.touch()
+    return checkout, build, hold
+
+
+@pytest.mark.long("variants")
+def test_the_next_night_goes_on_where_the_budget_has_ended(tmp_path):
+    """It has only the memory, as in CI."""
+    checkout, build, hold = with_a_build_that_waits(tmp_path)
+    [first] = checkout.night('bisect = "30s"', build=build)
+    assert [*first["bisection"]["candidates"].values()] == ["Innocent", "Guilty"]
+    assert "the next night goes on" in checkout.page("index.html")
+    hold.unlink()
+    for folder in (one for one in checkout.store.iterdir() if one.name != "memory"):
+        shutil.rmtree(folder) if folder.is_dir() and not folder.is_symlink() else folder.unlink()
+
+    [second] = checkout.night(build=build)
+
+    assert added_lines(second) == [REPLAYS[1]]
+    assert not Path(second["bisection"]["tested"][0]["log"]).exists(), "it was not run again"
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGKILL])
+def test_a_night_that_ends_in_its_bisection_leaves_the_checkout_alone(tmp_path, ending):
+    """The same command then finishes that night."""
+    checkout, build, hold = with_a_build_that_waits(tmp_path)
+    night = checkout.start_night(build=build)
+    while not (checkout.store / "memory/n/unfinished.json").exists():
+        time.sleep(0.05)
+    before = checkout.files()
+    while not Path(f"{hold}.reached").exists():
+        assert night.poll() is None
+        time.sleep(0.05)
+
+    os.kill(night.pid, ending)
+
+    assert night.wait() == {signal.SIGINT: 130, signal.SIGKILL: -9}[ending]
+    hold.unlink()
+    assert checkout.files() == before
+    assert added_lines(checkout.night(build=build)[0]) == [REPLAYS[1]]
+    assert len([*checkout.store.glob("nights/n/2*")]) == 2

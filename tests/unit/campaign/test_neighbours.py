@@ -1,0 +1,89 @@
+"""Code that lacks the crash point of a reproducer is judged at the points that it has instead."""
+
+import shlex
+
+import pytest
+
+from commands.campaign.repeating.neighbours import NEIGHBOURS_MAX, deciding_run
+from harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH
+from harness.records.fix_evidence import NO_FAULTS, UNPROVEN
+from harness.scenario import At, FaultEntry, Scenario
+
+MISSED = "write snapshot 2"
+
+
+def scenario_with(**value):
+    return Scenario(workload="set", faults=[FaultEntry(f="any", when=At(time_s=1), value=value)])
+
+
+def lack_after(scenario, failed, run):
+    """A run is what it lacks, and its facts."""
+    return deciding_run(scenario, run(scenario), failed, run=run, judged=lambda one: one)[0]
+
+
+def on_disk(steps, bug=""):
+    """Judge a program that takes each of `steps` so often, and fails after a crash at `bug`."""
+    tried = []
+
+    def run(scenario):
+        operation, files, number = shlex.split(scenario.faults[0].value["steps"][0])[4:]
+        tried.append(step := f"{operation} {files} {number}")
+        if steps.get(f"{operation} {files}", 0) < int(number):
+            return NO_FAULTS, {IN_PLACE_OF_CRASH: {step: steps}}
+        return (UNPROVEN if step == bug else None), {"disk_crashes": 1}
+
+    scenario = scenario_with(steps=[f"arm-disk n1 kill before {MISSED}", "await-crash"])
+    return lack_after(scenario, {"disk_crashes": 1}, run), tried[1:]
+
+
+def test_code_that_reaches_the_crash_point_needs_no_neighbour():
+    assert on_disk({"write snapshot": 2, "write log": 9}) == (None, [])
+
+
+def test_code_without_the_added_write_is_crashed_at_each_write_that_it_has():
+    steps = {"write snapshot": 1, "write log": 9, "fsync log": 9}
+
+    assert on_disk(steps) == (None, ["write snapshot 1", "write log 2"])
+
+
+def test_a_renamed_file_does_not_look_like_a_fix():
+    """The crashes at the other files pass."""
+    steps = {"write log": 9, "write image": 2, "write lock": 1}
+
+    assert on_disk(steps, bug="write image 2")[0] == UNPROVEN
+
+
+def test_other_operations_count_only_if_the_code_has_none_of_that_kind():
+    assert on_disk({"rename snapshot": 1}) == (None, ["rename snapshot 1"])
+
+
+@pytest.mark.parametrize("files", [0, NEIGHBOURS_MAX + 1])
+def test_no_neighbour_and_too_many_are_no_evidence(files):
+    assert on_disk({f"write file-{number}": 2 for number in range(files)}) == (NO_FAULTS, [])
+
+
+@pytest.mark.parametrize(
+    "value", [{"point": "reg.mid_set", "nth": 2}, {"steps": ["arm-point n1 kill reg.mid_set 2"]}]
+)
+@pytest.mark.parametrize(
+    ("reached", "bug", "lack"),
+    [
+        (["reg.mid_set"], "", None),
+        (["reg.mid_set"], "reg.mid_set", UNPROVEN),
+        (["reg.before_get", "reg.after_return"], "", None),
+        (["reg.before_get", "reg.after_return"], "reg.after_return", UNPROVEN),
+        (["wal.after_fsync"], "", NO_FAULTS),
+    ],
+)
+def test_a_named_point_has_its_earlier_passes_and_its_family(value, reached, bug, lack):
+    """The code passes each point once."""
+
+    def run(scenario):
+        own = scenario.faults[0].value
+        point, nth = own["steps"][0].split()[3:] if "steps" in own else (own["point"], own["nth"])
+        if point not in reached or int(nth) > 1:
+            return NO_FAULTS, {}
+        return (UNPROVEN if point == bug else None), {"crash_points_hit": {point: 1}}
+
+    failed = {"crash_points_hit": {"reg.mid_set": 1}}
+    assert lack_after(scenario_with(**value), failed, run) == lack
