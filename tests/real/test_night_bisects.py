@@ -23,7 +23,12 @@ world = "sim"
 concurrency = 2
 rate = 100.0
 time_limit_s = 0.5
-options = {{ read_percent = 20, recovery_timeout_s = 1, failover_timeout_s = 1, final_timeout_s = 1 }}
+
+[options]
+read_percent = 20
+recovery_timeout_s = 1
+failover_timeout_s = 1
+final_timeout_s = 1
 
 [[faults]]
 f = "episode"
@@ -128,8 +133,7 @@ def test_two_mistakes_of_one_run_get_two_cards_once_their_hunks_are_known(tmp_pa
     assert len(before) == len(after) == 2
     assert [len({one["card"] for one in causes}) for causes in (before, after)] == [1, 2]
     blamed = {one["cause"]["checker"]: [*one["bisection"]["candidates"].values()] for one in after}
-    assert blamed["errors"] == ["One"]
-    assert "Two" in blamed["counter"]
+    assert blamed == {"errors": ["One"], "counter": ["Two"]}
 
 
 @pytest.mark.long("variants")

@@ -42,7 +42,7 @@ from commands.campaign.systems.simulation import simulate_system
 from harness.errors import HarnessError, RunStuck
 from harness.records.bisection import Runs
 from harness.records.failure_cause import Cause, causes_of, fails_for
-from harness.records.fix_evidence import UNPROVEN, Lack
+from harness.records.fix_evidence import UNPROVEN, Lack, missing_evidence
 from harness.records.project import Project
 from harness.run_result import RunResult
 from harness.scenario import Scenario
@@ -160,16 +160,19 @@ def count_seed(runs: Runs, seed: Seed, request: Question, failed: RunResult) -> 
     cause, results = request.cause, finished.results
     shown = [one.signature for one in causes_of(results)]
     runs.other_causes += [one for one in shown if one not in (cause.signature, *runs.other_causes)]
+    beside = {one.signature for one in causes_of(failed)} - {cause.signature}
     verdict = _judge(finished, cause, failed)
     if fails_for(cause.signature, results, finished.history):
         runs.hits += 1
     elif verdict.valid is not False:
         runs.add(verdict.lack)
         runs.at_neighbours += seed.is_neighbour and verdict.lack is None
+    elif shown and {*shown} <= beside:  # these have not hidden it in the failure either
+        is_exact = bool(finished.scenario.faults)
+        runs.add(missing_evidence(cause, failed, results, has_exact_faults=is_exact))
     else:
         runs.masked += 1
-        distinct = [*request.distinct, *(one.signature for one in causes_of(failed))]
-        runs.similar = similar_cause(cause, runs.other_causes, distinct)
+        runs.similar = similar_cause(cause, runs.other_causes, [*request.distinct, *beside])
 
 
 def prepare_world(scenario: Scenario, reach: SshAccess) -> None:
