@@ -9,7 +9,7 @@ Most runs are short: trouble that is frequent shows soon, and two short runs dra
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Any, Final
 
@@ -17,6 +17,7 @@ import msgspec
 
 from cluster.reference.node.crash_points import VERSION_POINTS
 from cluster.worlds.tape import Stream
+from commands.campaign.extras import has_cipher
 from commands.campaign.seeds.settings import draw_fields, draw_options, pick
 from harness.scenario import NO_NEMESIS, PROFILE, SURVIVABLE, After, At, FaultEntry, Scenario
 from nemesis.episodes.schedule import EPISODES
@@ -24,6 +25,7 @@ from nemesis.episodes.steps import EPISODE
 from nemesis.reference.point_names import points_matching
 from workloads.catalogue import WORKLOADS
 from workloads.exact import EXACT
+from workloads.reference.registry_keys import DATA_KEY, allows_keys, has_data_keys
 
 Changes = dict[str, Any]
 """Fields of a scenario; `options` are added to its own."""
@@ -283,5 +285,14 @@ def draw_profile(scenario: Scenario, chosen: AbstractSet[str], draw: Stream) -> 
     else:
         fields |= {**changes, **({"groups": 1} if workload.one_group else {})}
         options = draw_options(draw, workload, scenario.options, options)
+        options = _with_possible_keys(options, scenario.options)
     fields = {name: value for name, value in fields.items() if name not in chosen}
     return msgspec.structs.replace(scenario, **fields, options={PROFILE: _name(make), **options})
+
+
+def _with_possible_keys(options: dict[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
+    """Drop drawn data keys that cannot be had, or a drawn poison that the user's keys rule out."""
+    if not has_data_keys(options) or (has_cipher() and allows_keys(options)):
+        return options
+    dropped = "poison" if DATA_KEY in own else DATA_KEY
+    return {name: value for name, value in options.items() if name != dropped or name in own}

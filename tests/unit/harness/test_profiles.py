@@ -90,6 +90,14 @@ def test_a_setting_that_must_fit_a_chosen_one_is_not_drawn() -> None:
         assert (run.options["delay_min_ms"], run.options.get("delay_max_ms")) == (100, None)
 
 
+@pytest.mark.parametrize("own", [{}, {"poison": "kek"}, {"data_key": "retired"}])
+def test_no_seed_draws_data_keys_together_with_a_poison_that_rules_them_out(own) -> None:
+    """One such seed ended the whole search, and blamed the user."""
+    for scenario in drawn_runs("registry", 300, options=own):
+        make_plan(scenario, Tape(scenario.seed))
+        assert scenario.options.items() >= own.items()
+
+
 def test_chosen_faults_and_fields_stay() -> None:
     """A scenario with a nemesis is left alone; a chosen rate is never replaced."""
     chosen = Scenario(workload="register", nemesis=["kill"])
