@@ -32,15 +32,20 @@ _FIRST_FACT: Final = re.compile(r"\{(\w+)")
 
 
 def missing_evidence(
-    cause: Cause, failed: RunResult, passed: RunResult, *, has_exact_faults: bool
+    cause: Cause,
+    failed: RunResult,
+    passed: RunResult,
+    *,
+    has_exact_faults: bool,
+    is_neighbour: bool = False,
 ) -> Lack | None:
     """Return why the run that has `passed` says nothing about `cause`; None if it does.
 
     `failed` is the reproducer of `cause`. A run that repeats its exact faults needs all of them,
     with their crash points. Random faults differ from seed to seed, which the rate of the cause
-    allows for, so one of the same kind is enough.
+    allows for, so one of the same kind is enough. A run `is_neighbour` if one crash was moved.
     """
-    if not _was_evaluated(cause, failed, passed):
+    if not _was_evaluated(cause, failed, passed, is_neighbour=is_neighbour):
         return NO_RULE
     if crash := crash_of(failed):  # a fix may prevent that state, so its whole stage must pass
         return None if crash.stage in passed.facts.get(STAGES_PASSED, ()) else NO_FAULTS
@@ -50,14 +55,19 @@ def missing_evidence(
     return NO_FAULTS if kinds and kinds.isdisjoint(struck_kinds(passed.facts)) else None
 
 
-def _was_evaluated(cause: Cause, failed: RunResult, passed: RunResult) -> bool:
-    """The tick of a rule names the fact that counts its evaluations."""
+def _was_evaluated(
+    cause: Cause, failed: RunResult, passed: RunResult, *, is_neighbour: bool
+) -> bool:
+    """The tick of a rule names the fact that counts its evaluations. For a rule without one, the
+    others of its checker stand in, but they may count what only the crash of the failure brings.
+    """
     if cause.checker == Assertions.name and _has_reached(failed, cause):
         return _has_reached(passed, cause)
     checker: Mapping[str, Any] = failed.checkers.get(cause.checker, {})
     ticks = stored_traits(cause.checker, checker).ticks
     own = [tick for tick in ticks if tick.invariant == cause.anomaly]
-    counters = [found[1] for tick in own or ticks if (found := _FIRST_FACT.match(tick.evidence))]
+    ticks = own or (() if is_neighbour else ticks)
+    counters = [found[1] for tick in ticks if (found := _FIRST_FACT.match(tick.evidence))]
     if counted := [name for name in counters if failed.facts.get(name)]:
         return any(map(passed.facts.get, counted))
     if own:  # it has failed without a count, so it only has to exist

@@ -85,7 +85,7 @@ def _runs(request: ClusterRequest, execute: _Execute, keep: Callable[[Runs], Non
     def run(later: int) -> None:
         scenario = replace(stored, seed=stored.seed + later)
         seed = try_seed(partial(execute, reproducer), request.cause, failed, scenario)
-        results = seed.finished.results if seed.finished else RunResult()
+        results = seed.run.results if seed.run else RunResult()
         if results.valid is True and request.cause.checker not in results.checkers:
             runs.without_rule += 1  # an old harness lacks the checker
         else:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import msgspec
 
@@ -25,12 +25,12 @@ from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.bisect.rules import is_rate_measured, mark_of, similar_cause
 from commands.campaign.judge.goals import Fix, Goals
 from commands.campaign.judge.run_record import record_of
-from commands.campaign.judge.verdict import Judgement, judge
+from commands.campaign.judge.verdict import judge
 from commands.campaign.project.copies import copy_in
 from commands.campaign.project.systems import load_system
 from commands.campaign.repeating.exact_repeats import likeliest_to_fail, results_of_reproducer
 from commands.campaign.repeating.interface import Job
-from commands.campaign.repeating.neighbours import deciding_run
+from commands.campaign.repeating.neighbours import Deciding, deciding_run
 from commands.campaign.run.cutting_off import give_up_at
 from commands.campaign.run.executor import Threads
 from commands.campaign.run.outcome import Finished
@@ -50,6 +50,8 @@ from harness.store import open_run, write_atomically
 
 _SEEDS_MAX: Final = 10_000
 ANSWER_FILE: Final = "runs.json"
+Seed = Deciding[Finished | None]
+"""A run that got stuck is None."""
 
 
 class Question(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,13 +83,6 @@ class Request(Question, frozen=True, kw_only=True):
     jobs: int
     extensions: dict[str, str]
     """The name of a workload or nemesis -> today's file of it, from `root`."""
-
-
-class Seed(NamedTuple):
-    """The run that counts for a seed; None if it got stuck."""
-
-    finished: Finished | None
-    is_neighbour: bool
 
 
 def end_when_asked() -> None:
@@ -140,33 +135,33 @@ def try_seed(
 ) -> Seed:
     """Repeat the run that has `failed` with the seed of `scenario`."""
 
-    def judged(finished: Finished | None) -> tuple[Lack | None, Mapping[str, Any]]:
-        if finished is None:
-            return UNPROVEN, {}
-        return _judge(finished, cause, failed).lack, finished.results.facts
+    def attempt(
+        scenario: Scenario, *, is_neighbour: bool
+    ) -> tuple[Finished | None, Lack | None, Mapping[str, Any]]:
+        if (finished := run(scenario)) is None:
+            return None, UNPROVEN, {}
+        fix = Fix(cause, failed, bool(scenario.faults), is_neighbour)
+        results = finished.results
+        return finished, judge(Goals(fix=fix), [record_of(results)]).lack, results.facts
 
     # The judge compares the faults of the runs, so they need not strike.
-    scenario = msgspec.structs.replace(scenario, must_strike=False)
-    own = run(scenario)
-    deciding = deciding_run(scenario, own, failed.facts, run=run, judged=judged)
-    return Seed(deciding, is_neighbour=deciding is not own)
+    return deciding_run(msgspec.structs.replace(scenario, must_strike=False), failed.facts, attempt)
 
 
 def count_seed(runs: Runs, seed: Seed, request: Question, failed: RunResult) -> None:
     """Add a repeat of the run that has `failed` to `runs`."""
-    if (finished := seed.finished) is None:
+    if (finished := seed.run) is None:
         runs.unknown += 1
         return
     cause, results = request.cause, finished.results
     shown = [one.signature for one in causes_of(results)]
     runs.other_causes += [one for one in shown if one not in (cause.signature, *runs.other_causes)]
     beside = {one.signature for one in causes_of(failed)} - {cause.signature}
-    verdict = _judge(finished, cause, failed)
     if fails_for(cause.signature, results, finished.history):
         runs.hits += 1
-    elif verdict.valid is not False:
-        runs.add(verdict.lack)
-        runs.at_neighbours += seed.is_neighbour and verdict.lack is None
+    elif results.valid is not False:
+        runs.add(seed.lack)
+        runs.at_neighbours += seed.is_neighbour and seed.lack is None
     elif shown and {*shown} <= beside:  # these have not hidden it in the failure either
         is_exact = bool(finished.scenario.faults)
         runs.add(missing_evidence(cause, failed, results, has_exact_faults=is_exact))
@@ -179,11 +174,6 @@ def prepare_world(scenario: Scenario, reach: SshAccess) -> None:
     """Make the world of `scenario` ready in the process of a commit."""
     isolate(scenario)
     prepare(scenario, _log, reach)
-
-
-def _judge(finished: Finished, cause: Cause, failed: RunResult) -> Judgement:
-    fix = Fix(cause, failed, bool(finished.scenario.faults))
-    return judge(Goals(fix=fix), [record_of(finished.results)])
 
 
 def _end_with_parent() -> None:

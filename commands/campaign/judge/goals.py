@@ -43,6 +43,8 @@ class Fix(msgspec.Struct, frozen=True):
     cause: Cause
     failed: RunResult
     has_exact_faults: bool
+    is_neighbour: bool = False
+    """See `commands.campaign.repeating.neighbours`."""
 
 
 class Goals(msgspec.Struct, frozen=True, kw_only=True):

@@ -249,7 +249,13 @@ def _lack_of_evidence(passed: RunRecord, fix: Fix | None) -> Lack | None:
         return MAY_BE_HIDDEN
     checkers = {name: {"valid": True} for name in passed.user_checkers}
     results = RunResult.of({"facts": passed.facts, "checkers": checkers, "nodes": fix.failed.nodes})
-    return missing_evidence(fix.cause, fix.failed, results, has_exact_faults=fix.has_exact_faults)
+    return missing_evidence(
+        fix.cause,
+        fix.failed,
+        results,
+        has_exact_faults=fix.has_exact_faults,
+        is_neighbour=fix.is_neighbour,
+    )
 
 
 def _makes_up_for(masked: Sequence[RunRecord], valid: Sequence[RunRecord]) -> bool:

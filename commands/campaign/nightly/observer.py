@@ -79,10 +79,16 @@ def causes_in(record: RunRecord, known: Sequence[KnownCause] = ()) -> list[SeenC
 
 
 def lack_of(
-    record: RunRecord, cause: KnownCause, failed: RunResult, *, has_exact_faults: bool
+    record: RunRecord,
+    cause: KnownCause,
+    failed: RunResult,
+    *,
+    has_exact_faults: bool,
+    is_neighbour: bool = False,
 ) -> Lack | None:
     """Return why a run says nothing about the fix of `cause`; None if it does."""
-    return judge(Goals(fix=Fix(cause.example.cause, failed, has_exact_faults)), [record]).lack
+    fix = Fix(cause.example.cause, failed, has_exact_faults, is_neighbour)
+    return judge(Goals(fix=fix), [record]).lack
 
 
 def reproducer_of(cause: KnownCause, places: Sequence[Path]) -> RunFolder:

@@ -139,23 +139,22 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         sample = self.observer.reproduced[cause.signature]
         seed = max(repeatable.seed, cause.reproducer.last_seed)
 
-        def run_once(scenario: Scenario) -> RunRecord:
-            return self._run_once(run, Attempt(1, scenario))
-
-        def judged(record: RunRecord) -> tuple[Lack | None, Mapping[str, Any]]:
-            is_exact = bool(repeatable.faults)
-            return lack_of(record, cause, failed, has_exact_faults=is_exact), record.facts
+        def attempt(
+            scenario: Scenario, *, is_neighbour: bool
+        ) -> tuple[RunRecord, Lack | None, Mapping[str, Any]]:
+            record, is_exact = self._run_once(run, Attempt(1, scenario)), bool(scenario.faults)
+            lack = lack_of(
+                record, cause, failed, has_exact_faults=is_exact, is_neighbour=is_neighbour
+            )
+            return record, lack, record.facts
 
         while needs_more_runs(cause, sample, is_seen=is_seen):
             seed += 1
-            seeded = replace(repeatable, seed=seed)
-            own = run_once(seeded)
-            record = deciding_run(seeded, own, failed.facts, run=run_once, judged=judged)
+            record, lack, _ = deciding_run(replace(repeatable, seed=seed), failed.facts, attempt)
             is_hit = self._shows(record, cause)
             is_seen = is_seen or is_hit
             shown = causes_in(record, self.causes)
             may_hide = any(stands_for(cause.example, seen) for seen in shown)
-            lack, _ = judged(record)
             clean = not (lack or may_hide)
             sample = with_run(sample, seed, is_hit=is_hit, is_clean=clean)
             self.observer.reproduced[cause.signature] = sample

@@ -8,9 +8,9 @@ run with the crash at each point nearby. One of these shows the bug behind its n
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec.structs import replace
 
@@ -20,6 +20,7 @@ from harness.records.fix_evidence import NO_FAULTS, NO_RULE, Lack
 from harness.scenario import FaultEntry, Scenario
 
 _Run = TypeVar("_Run")
+_Run_co = TypeVar("_Run_co", covariant=True)
 _Facts = Mapping[str, Any]
 _Moved = tuple[bool, FaultEntry]
 """A fault with its crash at another point, and whether that is one of the nearest."""
@@ -28,35 +29,45 @@ NEIGHBOURS_MAX: Final = 30
 """If there are more, none is tried: a part of them would prove nothing."""
 
 
-def deciding_run(
-    scenario: Scenario,
-    own: _Run,
-    failed: _Facts,
-    *,
-    run: Callable[[Scenario], _Run],
-    judged: Callable[[_Run], tuple[Lack | None, _Facts]],
-) -> _Run:
-    """Return the run that counts for the seed of `scenario`, whose `own` run is made.
+class _Attempt(Protocol[_Run_co]):
+    """Runs a scenario, and returns the run, what it lacks as evidence of a fix, and its facts."""
 
-    If that has passed without a crash of the run that has `failed`, it is the first neighbour that
-    does not pass, or else one that is evidence of a fix. Farther neighbours are tried only if the
-    code reaches none of the nearest. `judged` returns what a run lacks, and its facts.
+    def __call__(
+        self, scenario: Scenario, *, is_neighbour: bool
+    ) -> tuple[_Run_co, Lack | None, _Facts]: ...
+
+
+class Deciding(NamedTuple, Generic[_Run]):
+    """The run that counts for a seed."""
+
+    run: _Run
+    lack: Lack | None
+    is_neighbour: bool
+
+
+def deciding_run(scenario: Scenario, failed: _Facts, attempt: _Attempt[_Run]) -> Deciding[_Run]:
+    """Run `scenario`, which repeats a run that has `failed` with another seed.
+
+    If it passes without a crash of the failure, the first neighbour decides that does not pass, or
+    else one that is evidence of a fix. Farther neighbours are tried only if the code reaches none
+    of the nearest.
     """
-    lack, facts = judged(own)
+    run, lack, facts = attempt(scenario, is_neighbour=False)
+    own = Deciding(run, lack, is_neighbour=False)
     if lack not in (NO_FAULTS, NO_RULE) or has_struck_alike(facts, failed):
         return own
     for neighbours in _nearest_and_farther(scenario, facts, failed):
         if len(neighbours) > NEIGHBOURS_MAX:
             break
-        clean = []
-        for other in map(run, neighbours):
-            lack, _ = judged(other)
+        clean = None
+        for neighbour in neighbours:
+            run, lack, _ = attempt(neighbour, is_neighbour=True)
             if lack is None:
-                clean.append(other)
+                clean = Deciding(run, lack, is_neighbour=True)
             elif lack not in (NO_FAULTS, NO_RULE):
-                return other
+                return Deciding(run, lack, is_neighbour=True)
         if clean:
-            return clean[0]
+            return clean
     return own
 
 
@@ -73,9 +84,10 @@ def _nearest_and_farther(
 
 def _moved(fault: FaultEntry, facts: _Facts, failed: _Facts) -> Iterator[_Moved]:
     value = fault.value
-    if "point" in value and value.get("action") != "error":
+    if "point" in value:
         for is_nearest, point, nth in _points(value["point"], value.get("nth", 1), facts, failed):
-            yield is_nearest, replace(fault, value={**value, "point": point, "nth": nth})
+            if is_nearest or value.get("action") != "error":  # the others cannot fail so
+                yield is_nearest, replace(fault, value={**value, "point": point, "nth": nth})
     for place, step in enumerate(value.get("steps", ())):
         for is_nearest, words in _steps(shlex.split(step), facts, failed):
             steps = _with(value["steps"], place, shlex.join(words))

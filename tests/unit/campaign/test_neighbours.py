@@ -17,8 +17,8 @@ def scenario_with(**value):
 
 
 def lack_after(scenario, failed, run):
-    """A run is what it lacks, and its facts."""
-    return deciding_run(scenario, run(scenario), failed, run=run, judged=lambda one: one)[0]
+    """`run` returns what a run lacks, and its facts."""
+    return deciding_run(scenario, failed, lambda one, **_: (None, *run(one))).lack
 
 
 def on_disk(steps, bug=""):
@@ -87,3 +87,17 @@ def test_a_named_point_has_its_earlier_passes_and_its_family(value, reached, bug
 
     failed = {"crash_points_hit": {"reg.mid_set": 1}}
     assert lack_after(scenario_with(**value), failed, run) == lack
+
+
+def test_an_error_of_the_store_is_moved_to_earlier_passes_only():
+    """The other points of its family take no error."""
+    tried = []
+
+    def run(scenario):
+        tried.append(tuple(scenario.faults[0].value.values()))
+        return NO_FAULTS, {}
+
+    scenario = scenario_with(point="reg.set_error", nth=2, action="error")
+
+    assert lack_after(scenario, {"crash_points_hit": {"reg.set_error": 1}}, run) == NO_FAULTS
+    assert tried[1:] == [("reg.set_error", 1, "error")]
