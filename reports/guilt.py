@@ -17,8 +17,13 @@ _ENDS_OF_A_NIGHT: Final = {
 }
 
 
-def without_commit(result: Bisection) -> str:
-    """Return why the bisection of a night blames no commit. Its candidates may follow."""
+def without_commit(result: Bisection, good: str) -> str:
+    """Return why a night blames no commit after the `good` one. Candidates may follow."""
+    if result.end == "already there" and result.tested[-1].commit != good:
+        return (
+            f"No commit is blamed: it shows in {result.tested[-1].commit[:7]} too, from which on "
+            "the branch was rewritten. That may have dropped a fix."
+        )
     if result.end == "already there":
         return (
             f"No commit is to blame: it shows in {result.tested[-1].commit[:7]} too, so it is "

@@ -130,9 +130,11 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def why_no_commit(self) -> str:
         """Sentences that say why no commit is blamed; empty if one is, or nobody has looked."""
-        if self.bisection:
-            return "" if self.bisection.commit else without_commit(self.bisection)
-        return self.not_bisected and f"It was not bisected: {self.not_bisected}."
+        if self.bisection and self.bisection.commit:
+            return ""
+        if self.not_bisected:
+            return f"It was not bisected: {self.not_bisected}."
+        return without_commit(self.bisection, self.good_commit) if self.bisection else ""
 
     @staticmethod
     def day(night: str) -> str:

@@ -14,7 +14,6 @@ from harness.records.shrunk import FailureRate
 Mark = Literal["good", "bad", "skip"]
 """The words of ``git bisect``."""
 End = Literal["found", "skipped", "not shown", "already there", "budget", "interrupted"]
-_UNFINISHED = ("budget", "interrupted")
 
 
 class Runs(msgspec.Struct, kw_only=True):
@@ -34,6 +33,8 @@ class Runs(msgspec.Struct, kw_only=True):
     similar: str = ""
     """One of these that may be the same bug in other words."""
     unknown: int = 0
+    cut_offs: int = 0
+    """How often the time has ended before one more run was made."""
     error: str = ""
     """Why there are no further runs."""
     by_own_harness: bool = False
@@ -104,11 +105,6 @@ class Bisection(msgspec.Struct, kw_only=True):
     tested: list[TestedCommit] = []
     cure: Cure | None = None
     """If the hunks of `commit` were asked for."""
-
-    @property
-    def is_finished(self) -> bool:
-        """Whether more time would change nothing."""
-        return self.end not in _UNFINISHED and not (self.cure and self.cure.end in _UNFINISHED)
 
     @property
     def guilty_hunks(self) -> list[Hunk]:

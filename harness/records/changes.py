@@ -13,7 +13,6 @@ import msgspec
 
 _CONTEXT: Final = 3
 _LINES_MAX: Final = 60
-_LINE_MAX: Final = 200
 
 
 class ChangedFiles(msgspec.Struct, frozen=True):
@@ -108,11 +107,11 @@ def hunk_between(
 
     def numbered(sign: Literal["+", " "], start: int, stop: int) -> list[ChangedLine]:
         places = range(max(0, start), min(len(after), stop))
-        return [ChangedLine(sign, place + 1, after[place][:_LINE_MAX]) for place in places]
+        return [ChangedLine(sign, place + 1, after[place]) for place in places]
 
     lines = [
         *numbered(" ", added.start - _CONTEXT, added.start),
-        *(ChangedLine("-", 0, before[place][:_LINE_MAX]) for place in removed),
+        *(ChangedLine("-", 0, before[place]) for place in removed),
         *numbered("+", added.start, added.stop),
         *numbered(" ", added.stop, added.stop + _CONTEXT),
     ]

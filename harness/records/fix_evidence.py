@@ -66,7 +66,7 @@ def _was_evaluated(
     checker: Mapping[str, Any] = failed.checkers.get(cause.checker, {})
     ticks = stored_traits(cause.checker, checker).ticks
     own = [tick for tick in ticks if tick.invariant == cause.anomaly]
-    ticks = own or (() if is_neighbour else ticks)
+    ticks = tuple(own) or (() if is_neighbour else ticks)
     counters = [found[1] for tick in ticks if (found := _FIRST_FACT.match(tick.evidence))]
     if counted := [name for name in counters if failed.facts.get(name)]:
         return any(map(passed.facts.get, counted))

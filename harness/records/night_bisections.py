@@ -15,7 +15,7 @@ from harness.store import write_atomically
 
 
 class KeptBisection(msgspec.Struct, kw_only=True):
-    """It has a `result`, or else a `reason` why there is none."""
+    """It has a `result`, and a `reason` if the last night could not work on it."""
 
     good: str = ""
     bad: str = ""
@@ -24,6 +24,8 @@ class KeptBisection(msgspec.Struct, kw_only=True):
     made: dict[str, Runs] = {}
     result: Bisection | None = None
     reason: str = ""
+    turns: int = 0
+    """How many nights have made runs for it."""
 
 
 def read_bisection(store: Path, plan: str, cause: KnownCause) -> KeptBisection:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from fnmatch import fnmatchcase
 from typing import Any, Final, cast
 
+from cluster.worlds.disks.file_kinds import is_of_kind
 from cluster.worlds.run_settings import rules_of
 from cluster.worlds.world import DiskCrash, DiskCrashes, Programs
 from harness.generator import SECOND_NS
@@ -37,7 +39,7 @@ class Crashes:
         self._armed: list[str] = []
         self._how = self._pattern = ""
         self._log_positions: dict[str, int] = {}
-        self._on_disk = ""
+        self._on_disk: tuple[str, ...] = ()
         """The operation, files and number of the crash that is armed on disks."""
         self._disk_positions: dict[str, int] = {}
 
@@ -63,18 +65,24 @@ class Crashes:
         is_power, counts_opens = how == "power", rules_of(self._faults.world).counts_opens
         crash = DiskCrash(operation, pattern, int(number), is_done, is_power, is_torn, counts_opens)
         if self._learns:
-            self._on_disk = " ".join(map(str, step))
+            self._on_disk = step
             self._disk_positions = {node: self._world.disk_position(node) for node in nodes}
         for node in nodes:
             await cast("DiskCrashes", self._world).arm_disk(node, crash)
 
-    def in_place_of_crash(self) -> dict[str, dict[str, int]]:
-        """Return `IN_PLACE_OF_CRASH` for the crash that was armed last."""
+    def steps_while_armed(self, *, has_struck: bool) -> dict[str, dict[str, int]]:
+        """Return `UNTIL_CRASH` or `IN_PLACE_OF_CRASH` for the crash that was armed last."""
+        if not self._disk_positions:
+            return {}
+        operation, files, number = self._on_disk
         most: Counter[str] = Counter()
+        paths: set[str] = set()
         for node, position in self._disk_positions.items():
-            steps = disk_steps(self._world.disk_records(node, position))
-            most |= Counter({" ".join(step): count for step, count in steps.items()})
-        return {self._on_disk: dict(most)} if most else {}
+            records = self._world.disk_records(node, position)
+            most |= Counter({" ".join(step): count for step, count in disk_steps(records).items()})
+            paths |= {path for one in records for path in (one.path, one.source) if path}
+        is_used = any(fnmatchcase(path, files) or is_of_kind(path, files) for path in paths)
+        return {f"{operation} {files} {number}": dict(most)} if has_struck or is_used else {}
 
     async def arm_log(self, nodes: Sequence[str], how: str, pattern: str) -> None:
         """Let `await_crash` stop each of `nodes` at the next line of its log that matches."""

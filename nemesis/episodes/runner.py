@@ -23,7 +23,13 @@ from cluster.worlds.world import (
     Programs,
     World,
 )
-from harness.checkers.run.episode_facts import ENTRY, IN_PLACE_OF_CRASH, OVERDUE, PLACES
+from harness.checkers.run.episode_facts import (
+    ENTRY,
+    IN_PLACE_OF_CRASH,
+    OVERDUE,
+    PLACES,
+    UNTIL_CRASH,
+)
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from nemesis.episodes.backup_steps import BackupSteps
@@ -370,8 +376,9 @@ class _Runner:
             limit_ns, is_too_late = int(time_ms) * MS_NS, self._makes_no_more_faults
         struck = await self._crashes.await_crash(limit_ns, is_too_late)
         self._course.done["struck"] |= struck
-        if not struck and self._is_exact and (done := self._crashes.in_place_of_crash()):
-            self._course.done.setdefault(IN_PLACE_OF_CRASH, {}).update(done)
+        if self._is_exact and (steps := self._crashes.steps_while_armed(has_struck=bool(struck))):
+            field = UNTIL_CRASH if struck else IN_PLACE_OF_CRASH
+            self._course.done.setdefault(field, {}).update(steps)
         for node, step in struck.items():
             self._course.saw(f"{node} crashed at the {step}", "crash points")
         self._course.done["counts"]["crashes in recovery"] += len(struck.keys() & recovering)

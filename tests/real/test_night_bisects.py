@@ -44,6 +44,7 @@ REFUSES = (
     '            DIE("torn\\n"); if (ftruncate(wal, at))',
 )
 HARMLESS = [("= 5381", "= 5387"), ("SLOTS 262144", "SLOTS 131072"), ("out[32]", "out[40]")]
+RARER = ("checkpoint();", "if (since > 99999) checkpoint();")
 
 
 class Checkout:
@@ -121,6 +122,23 @@ def test_a_night_names_the_commit_and_the_hunk_before_the_steps(tmp_path):
 
 
 @pytest.mark.long("variants")
+def test_a_guilty_file_that_is_named_like_a_secret_shows_no_lines(tmp_path):
+    """Its place is enough."""
+    checkout = Checkout(tmp_path, IN_CHECKPOINT)
+    (checkout.folder / "bugs.h").write_text('#include "secrets.conf"\n')
+    (checkout.folder / "secrets.conf").write_text("// swordfish\n")
+    checkout.commit("Settings")
+    checkout.night()
+    (checkout.folder / "secrets.conf").write_text("#define TWICE\n")
+    checkout.commit("Other settings")
+
+    [cause] = checkout.night()
+
+    assert "guilty hunk: secrets.conf:1" in checkout.page("summary.txt")
+    assert "swordfish" not in json.dumps(cause) + checkout.page("index.html")
+
+
+@pytest.mark.long("variants")
 def test_two_mistakes_of_one_run_get_two_cards_once_their_hunks_are_known(tmp_path):
     """Without a bisection they share one."""
     checkout = Checkout(tmp_path, [*IN_CHECKPOINT, *TORN_WRITE])
@@ -154,7 +172,7 @@ def test_a_bug_that_is_older_than_the_last_green_night_blames_nobody(tmp_path):
 
 @pytest.mark.long("variants")
 def test_a_crash_point_that_only_the_bug_has_neither_blocks_nor_fakes_a_fix(tmp_path):
-    """The state is overwritten in place, and then that file is renamed."""
+    """The state is overwritten in place, and then that file is renamed, or not written in time."""
     checkout = Checkout(tmp_path, ["kill n1"])
     checkout.night()
     in_place = ('open("state.new"', 'open("state"')
@@ -167,7 +185,9 @@ def test_a_crash_point_that_only_the_bug_has_neither_blocks_nor_fakes_a_fix(tmp_
 
     checkout.commit("Rename", ('"state"', '"image"'))
     renamed = checkout.night()
-    checkout.commit("Mend", ('open("image", O_', 'open("state.new", O_'))
+    checkout.commit("Rarer", ('"image"', '"state"'), RARER)
+    renamed += checkout.night()
+    checkout.commit("Mend", RARER[::-1], ('open("state", O_', 'open("state.new", O_'))
     mended = checkout.night()
 
     assert ({one["state"] for one in renamed}, {one["state"] for one in mended}) == (

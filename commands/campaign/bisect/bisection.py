@@ -105,7 +105,8 @@ def _narrow(
         tested.append(test(good, clean_needed))
         if tested[-1].mark == "bad":
             return "already there"
-    while is_new(commit := clone.next_commit()):
+    # Once git has found the commit, it leaves its last suggestion as it was.
+    while is_new(commit := clone.next_commit()) and commit in clone.candidates():
         try_commit(commit)
     return "found"
 

@@ -162,7 +162,8 @@ def count_seed(runs: Runs, seed: Seed, request: Question, failed: RunResult) -> 
     elif results.valid is not False:
         runs.add(seed.lack)
         runs.at_neighbours += seed.is_neighbour and seed.lack is None
-    elif shown and {*shown} <= beside:  # these have not hidden it in the failure either
+    elif shown and {*shown} <= beside and not seed.is_neighbour:
+        # These have not hidden it in the failure either. A neighbour has kept the others untried.
         is_exact = bool(finished.scenario.faults)
         runs.add(missing_evidence(cause, failed, results, has_exact_faults=is_exact))
     else:

@@ -29,6 +29,7 @@ from commands.campaign.run.cutting_off import OutOfTime
 from harness.errors import UserMistake
 from harness.records.bisection import Runs, TestedCommit
 
+_CUT_OFFS_MAX: Final = 2
 _CLEANUP_S: Final = 20.0
 """How long an interrupted run may take to undo its faults."""
 
@@ -60,11 +61,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
         if not request.is_answered_by(earlier):
             if time.monotonic() >= self.end_s:
                 raise OutOfTime
-            log.write_bytes(b"")
-            if problem := self._check_out(commit, log) or self._build(log):
-                self.made[key] = Runs(error=problem)
-            else:
-                self._make_runs(key, request, log)
+            self._go_on(commit, key, request, log)
         runs = self.made[key]
         if clean_needed is None:
             self.request = msgspec.structs.replace(
@@ -83,6 +80,21 @@ class CommitTester(msgspec.Struct, kw_only=True):
     def masked(self, text: str) -> str:
         """Return `text` without the secrets of the user's checkout."""
         return self._secrets().mask().text(text)
+
+    def _go_on(self, commit: str, key: str, request: Question, log: Path) -> None:
+        """Build and run `commit`. One that hangs must not use up the time of every night."""
+        log.write_bytes(b"")
+        try:
+            if problem := self._check_out(commit, log) or self._build(log):
+                self.made[key] = Runs(error=problem)
+            else:
+                self._make_runs(key, request, log)
+        except OutOfTime:
+            runs = self.made.setdefault(key, request.earlier)
+            runs.cut_offs += runs.total == request.earlier.total
+            if runs.cut_offs == _CUT_OFFS_MAX:
+                runs.error = "its build or its next run takes longer than the time for bisecting"
+            raise
 
     def _check_out(self, commit: str, log: Path) -> str:
         """Check `commit` out. Return why that is not possible, if it is not."""

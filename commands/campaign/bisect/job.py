@@ -5,7 +5,7 @@ from __future__ import annotations
 import tomllib
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -28,6 +28,7 @@ from commands.campaign.bisect.todays_files import TodaysFiles, todays_files
 from commands.campaign.extras import require_encryption
 from commands.campaign.project.commits import commit_of_checkout
 from commands.campaign.project.copies import ProgramCopy
+from commands.campaign.project.private_files import has_private_name
 from commands.campaign.project.references import script_of
 from commands.campaign.run.places import Say, ignore
 from commands.campaign.subjects.catalogue import subject_of_run
@@ -36,12 +37,15 @@ from commands.campaign.systems.repeats import folder_for_repeats
 from harness.errors import UserMistake
 from harness.manual import HOME
 from harness.records.bisection import Bisection, Runs, TestedCommit
+from harness.records.changes import Hunk
 from harness.records.explanation import add_to_explanation, read_explanation
 from harness.records.failure_cause import Cause
 from harness.records.project import Project, read_project
 from harness.records.shrunk import smallest_run
 from harness.scenario import load_scenario
 from harness.store import RunFolder
+
+_LINE_MAX: Final = 200
 
 
 class Order(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,7 +98,13 @@ def bisect_run(order: Order) -> tuple[Bisection, Path]:
             reverts = Reverts(clone.folder, result.commit, str(place / code) if code else ".")
             alike = (one.guilty_hunks for one in order.likely if one.commit == result.commit)
             result.cure = cure_of(result.commit, reverts, test, next(filter(None, alike), ()))
-    _mask(result, tester, keeps_lines=tomllib.loads(run.read_scenario()).get("keep_program", True))
+    keeps_program = tomllib.loads(run.read_scenario()).get("keep_program", True)
+    private = {(place / name).as_posix() for name in project.private} if project else set()
+
+    def is_public(file: str) -> bool:
+        return keeps_program and file not in private and not has_private_name(Path(file))
+
+    _mask(result, tester.masked, is_public)
     if logs.parent == run.path:
         note_guilty_hunks(run, order.cause, result)
     return result, logs
@@ -146,14 +156,21 @@ def _tester(
     return SystemTester(work=run_commit, request=request, today=today, build=order.build, **setting)
 
 
-def _mask(result: Bisection, tester: CommitTester, *, keeps_lines: bool) -> None:
-    """Results are published. A run that keeps no copy of its program gets none of its lines."""
-    masked = tester.masked
+def _mask(
+    result: Bisection, masked: Callable[[str], str], is_public: Callable[[str], bool]
+) -> None:
+    """Results are published, so only guilty hunks of files that a run may copy keep their lines."""
+
+    def published(hunk: Hunk) -> Hunk:
+        if not (result.guilty_hunks and is_public(hunk.file)):
+            return replace(hunk, lines=(), more_lines=0)
+        lines = (replace(one, text=masked(one.text)[:_LINE_MAX]) for one in hunk.lines)
+        return replace(hunk, lines=tuple(lines))
+
     result.candidates = {commit: masked(subject) for commit, subject in result.candidates.items()}
     result.tested = [replace(one, subject=masked(one.subject)) for one in result.tested]
-    for place, hunk in enumerate(hunks := result.cure.hunks if result.cure else []):
-        lines = tuple(replace(one, text=masked(one.text)) for one in hunk.lines if keeps_lines)
-        hunks[place] = replace(hunk, lines=lines, more_lines=hunk.more_lines if lines else 0)
+    if result.cure:
+        result.cure.hunks = [*map(published, result.cure.hunks)]
 
 
 def _todays_files(project: Project, run: RunFolder, original: Path) -> TodaysFiles:

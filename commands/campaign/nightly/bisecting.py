@@ -8,15 +8,17 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from cluster.systems.secrets_around import secrets_around
 from commands.campaign.bisect.clone import last_common_commit
 from commands.campaign.bisect.job import Order, bisect_run, find_program, note_guilty_hunks
+from commands.campaign.nightly.project import build
 from commands.campaign.run.places import ignore, reach_from_environment
 from commands.campaign.run.progress import Progress
 from commands.campaign.subjects.catalogue import subject_of
 from harness.code_version import release
 from harness.errors import HarnessError, UserMistake
 from harness.history.shown import printable
-from harness.records.bisection import Bisection
+from harness.records.bisection import Bisection, Cure
 from harness.records.night_bisections import KeptBisection, read_bisection, write_bisection
 from harness.records.night_causes import KnownCause
 from harness.records.night_evidence import digest
@@ -39,31 +41,44 @@ def bisect_causes(plan: NightPlan, night: NightFolder, bar: Progress) -> None:
     steps = {step.name: step for step in plan.steps}
     memory = read_memory(night.store, plan.name)
     causes = [one for one in memory.causes if memory.fails_night(one) and one.entry in steps]
+    kept = [(cause, read_bisection(night.store, plan.name, cause)) for cause in causes]
     # A reproducer that often fails needs few runs, and its result tells the others where to look.
-    causes.sort(key=lambda one: (not _is_quick(one, steps[one.entry]), -_rate(one)))
-    kept = [read_bisection(night.store, plan.name, cause) for cause in causes]
-    began_s = time.monotonic()
-    for cause, own in zip(causes, kept, strict=True):
-        step, keep = (
-            steps[cause.entry],
-            partial(write_bisection, night.store, plan.name, cause, own),
-        )
+    kept.sort(
+        key=lambda one: (not _is_quick(one[0], steps[one[0].entry]), one[1].turns, -_rate(one[0]))
+    )
+    began_s, has_built = time.monotonic(), False
+    for cause, own in kept:
+        step = steps[cause.entry]
+        keep = partial(write_bisection, night.store, plan.name, cause, own)
+        budget_s = plan.bisect_s or (QUICK_BUDGET_S if _is_quick(cause, step) else BUDGET_S)
         try:
-            if own.result and own.result.is_finished:  # its run may be a new copy
+            if own.result and _is_final(own.result):  # its run may be a new copy
                 note_guilty_hunks(_run_of(cause, night), cause.example.cause, own.result)
                 continue
-            order = _order(plan, step, cause, _run_of(cause, night), own)
+            order = _order(plan, step, cause, _run_of(cause, night), own)(
+                end_s=began_s + budget_s,
+                likely=[other.result for _, other in kept if other.result and other is not own],
+                keep=keep,
+            )
             bar.say(f"{cause.entry}: looking for the commit of {printable(cause.signature)}")
-            budget_s = plan.bisect_s or (QUICK_BUDGET_S if _is_quick(cause, step) else BUDGET_S)
-            likely = [one.result for one in kept if one.result and one is not own]
-            own.result, _ = bisect_run(order(end_s=began_s + budget_s, likely=likely, keep=keep))
-            own.reason = ""
+            own.turns += time.monotonic() < order.end_s
+            has_built |= bool(order.build)
+            own.result, own.reason = bisect_run(order)[0], ""
         except (HarnessError, OSError) as error:
-            own.reason = str(error).partition("\n")[0]
+            mask = secrets_around(Path(step.folder), kept=plan.keep_variables).mask()
+            own.reason = mask.text(str(error)).partition("\n")[0]
         keep()
-        if own.result and _was_interrupted(own.result):
+        if not own.reason and own.result and (own.result.cure or own.result).end == "interrupted":
             raise KeyboardInterrupt
         write_pages(plan, night)
+    # A build that installs its program has left that of an old commit.
+    if has_built and (failure := build(plan.build, Path(plan.steps[0].folder)).ending):
+        bar.say(f"after the bisection, the plan's build {failure}; run it again")
+
+
+def _is_final(result: Bisection) -> bool:
+    """Another result may be due to the night, for example to a server that a build needs."""
+    return result.end == "already there" or (result.cure or Cure()).end in ("found", "none")
 
 
 def _run_of(cause: KnownCause, night: NightFolder) -> RunFolder:
@@ -87,15 +102,23 @@ def _order(
         )
     here = Path(step.folder).resolve()
     project, repository, _ = find_program(run, here)
-    build = plan.build if project else ""
+    command = plan.build if project else ""
     if project and plan.bisect_s is None:
         _require_own_program(project, step)
-    if build and not here.is_relative_to(repository):
+    if command and not here.is_relative_to(repository):
         raise UserMistake(
             "the plan lies outside the repository, so its build cannot run in a clone"
         )
-    basis = digest([smallest_run(run, cause.example.cause).read_scenario(), build, release()])
-    if kept.basis != basis or not last_common_commit(repository, kept.good, kept.bad):
+    basis = digest([smallest_run(run, cause.example.cause).read_scenario(), command, release()])
+    last_end = kept.result.end if kept.result else ""
+    if last_end in ("skipped", "not shown"):
+        kept.made = {name: runs for name, runs in kept.made.items() if not runs.error}
+    is_committed_now = last_end == "not shown" and kept.bad != cause.last_seen.commit.id
+    if (
+        kept.basis != basis
+        or is_committed_now
+        or not last_common_commit(repository, kept.good, kept.bad)
+    ):
         kept.bad = cause.last_seen.commit.id
         kept.good = _good_commit(repository, cause.good_commit, kept.bad)
         kept.basis, kept.made = basis, {}
@@ -105,7 +128,7 @@ def _order(
         cause=cause.example.cause,
         revisions=(kept.good, kept.bad),
         here=here,
-        build=build,
+        build=command,
         with_hunks=True,
         jobs=os.cpu_count() or 1,
         reach=reach_from_environment(os.environ),
@@ -147,7 +170,3 @@ def _is_quick(cause: KnownCause, step: Step) -> bool:
 
 def _rate(cause: KnownCause) -> float:
     return cause.reproducer.hits / (cause.reproducer.runs + 1)
-
-
-def _was_interrupted(result: Bisection) -> bool:
-    return (result.cure or result).end == "interrupted"

@@ -61,7 +61,8 @@ def run_night(
             _fail_entries(plan, night, journal, built)
         try:
             _run_entries(plan, night, journal, bar, store=store, scheduler=scheduler, output=output)
-            bisect_causes(plan, night, bar)
+            if not built.failure:
+                bisect_causes(plan, night, bar)
         except KeyboardInterrupt:  # a CI job that is cancelled keeps only the memory
             save_memory(store, plan.name, has_ended=False)
             write_pages(plan, night)

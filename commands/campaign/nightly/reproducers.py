@@ -34,12 +34,13 @@ from commands.campaign.subjects.single_run import prepare
 from harness.checkers.signature import Cause
 from harness.code_version import release
 from harness.errors import HarnessError, RunFailed, UserMistake
-from harness.records.failure_cause import causes_of, fails_for
+from harness.records.failure_cause import causes_of, fails_for, findings_of
 from harness.records.fix_evidence import Lack
 from harness.records.night_causes import KnownCause, needed_of_reproducer
 from harness.records.night_evidence import Sample, SeenCause
 from harness.records.night_sightings import SCENARIO_KEYS
 from harness.records.old_signatures import stands_for
+from harness.records.signs import Sign
 from harness.scenario import (
     WORKLOAD_RULES,
     Known,
@@ -196,7 +197,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         result = self.runner.run(Order(attempt, cut_s=self.end_s, give_up_s=self.end_s))
         if result is None:
             raise OutOfTime
-        record = result.record
+        record = with_later_findings(result.record, self.causes)
         if record.state == NOT_STARTED:
             raise RunFailed(record.what)
         self.observer.add_program(record.run)
@@ -226,6 +227,25 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             and (seen.is_accepted or not cause.example.is_accepted)
             for cause in self.causes
         )
+
+
+def with_later_findings(record: RunRecord, causes: Sequence[KnownCause]) -> RunRecord:
+    """Add the `causes` that a stored run shows under the signature of an earlier finding.
+
+    Shrinking accepts such a run, so a reproducer may never show its cause in another way.
+    """
+    if record.valid is not False or not (record.run and record.causes):
+        return record
+    results = RunFolder(Path(record.run)).read_results()
+    missing = {cause.example.cause for cause in causes} - {sign.signature for sign in record.signs}
+    later = [
+        Sign(cause, follows=record.causes[0].stored)
+        for cause in missing
+        if any(
+            one.signed_as and one.invariant == cause.anomaly for one in findings_of(cause, results)
+        )
+    ]
+    return replace(record, signs=(*record.signs, *later))
 
 
 def _unfounded(record: RunRecord) -> list[Cause]:

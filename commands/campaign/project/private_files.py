@@ -52,12 +52,13 @@ def private_among(
         file
         for file in files
         if file.resolve() in declared
-        or any(map(_has_private_name, (file, file.resolve())))
+        or any(map(has_private_name, (file, file.resolve())))
         or (passwords and _contains(file, hash_of(file), passwords))
     ]
 
 
-def _has_private_name(file: Path) -> bool:
+def has_private_name(file: Path) -> bool:
+    """Return whether a file is named like one with keys, logins or variables."""
     if _OF_LOGINS.fullmatch(file.name):
         return True
     return any(fnmatch(file.name, pattern) for pattern in (*FILES_OF_VARIABLES, *_OF_KEYS))

@@ -15,7 +15,7 @@ from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 from msgspec.structs import replace
 
 from harness.checkers.run.crash_facts import has_struck_alike
-from harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH
+from harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH, UNTIL_CRASH
 from harness.records.fix_evidence import NO_FAULTS, NO_RULE, Lack
 from harness.scenario import FaultEntry, Scenario
 
@@ -95,16 +95,30 @@ def _moved(fault: FaultEntry, facts: _Facts, failed: _Facts) -> Iterator[_Moved]
 
 
 def _steps(words: list[str], facts: _Facts, failed: _Facts) -> Iterator[tuple[bool, list[str]]]:
-    """On a disk, the nearest crashes are at the same operation on each kind of file."""
     if words[0] == "arm-point":
         for is_nearest, point, nth in _points(words[3], int(words[4]), facts, failed):
             yield is_nearest, [*words[:3], point, str(nth)]
     elif words[0] == "arm-disk":
-        when, missed, number = words[3], " ".join(words[4:]), int(words[6])
-        for step, count in facts.get(IN_PLACE_OF_CRASH, {}).get(missed, {}).items():
-            operation, files = step.split(" ", 1)
-            if when != "during" or operation == "write":  # nothing else can be torn
-                yield operation == words[4], [*words[:4], operation, files, str(min(number, count))]
+        for step in _on_disk(words[4:], facts, failed):
+            when = "before" if words[3] == "during" and step[0] != "write" else words[3]
+            yield True, [*words[:3], when, *step]
+
+
+def _on_disk(missed: Sequence[str], facts: _Facts, failed: _Facts) -> Iterator[list[str]]:
+    """Yield the steps that the failure had not taken before its crash, and the missed operation on
+    each kind of file.
+
+    Code without a new step may not have come so far, for example because it waits longer for its
+    next snapshot. It has no neighbours.
+    """
+    taken = facts.get(IN_PLACE_OF_CRASH, {}).get(" ".join(missed), {})
+    before = failed.get(UNTIL_CRASH, {}).get(" ".join(missed), taken)
+    for step, count in taken.items() if taken.keys() - before.keys() else ():
+        operation, files = step.split(" ", 1)
+        if operation == missed[0]:
+            yield [operation, files, str(min(int(missed[2]), count))]
+        elif step not in before:
+            yield [operation, files, "1"]
 
 
 def _points(

@@ -93,18 +93,19 @@ class EpisodeFacts:
         facts are named in `harness.checkers.run.episode_facts`.
         """
         counts: Counter[str] = Counter()
-        in_place: dict[str, Any] = {}
+        steps: defaultdict[str, dict[str, Any]] = defaultdict(dict)
         began_ns = last_began_ns = 0
         for operation in run.history:
             if operation.process != NEMESIS:
                 continue
             if "counts" in (operation.value or ()):
                 counts.update({"episodes": 1, **operation.value["counts"]})
-                in_place |= operation.value.get(names.IN_PLACE_OF_CRASH, {})
+                for name in operation.value.keys() & {names.UNTIL_CRASH, names.IN_PLACE_OF_CRASH}:
+                    steps[name] |= operation.value[name]
                 last_began_ns = began_ns
             began_ns = operation.time_ns
         facts = {"episodes": dict(sorted(counts.items())), names.LAST_EPISODE: last_began_ns}
-        facts |= {names.IN_PLACE_OF_CRASH: in_place} if in_place else {}
+        facts |= sorted(steps.items())
         return Verdict(valid=True, facts=facts | _of_entries(run, self._effect_of))
 
 

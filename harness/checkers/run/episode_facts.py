@@ -16,9 +16,10 @@ MESSAGES_TRIED = "messages_tried"
 """The fact that has for each entry the kinds of message that have had their turn."""
 PLACES = "places_seen"
 """The field and the fact that say how often each target came to each place."""
-IN_PLACE_OF_CRASH = "in_place_of_crash"
-"""The field and the fact that have, for each crash on a disk that never came, how often a node has
-done each operation on each kind of file meanwhile.
+UNTIL_CRASH, IN_PLACE_OF_CRASH = "steps_until_crash", "steps_in_place_of_crash"
+"""The fields and facts that have, for each crash that an exact episode has armed on a disk, how
+often a node has done each operation on each kind of file meanwhile. The second is for a crash that
+never came, although its files were used.
 """
 INSTALLS = "installs"
 """The field that lists the snapshots which nodes have got from their peers, each with its size."""

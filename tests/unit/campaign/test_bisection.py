@@ -45,7 +45,7 @@ def repository(tmp_path_factory):
     return folder
 
 
-def bisected(repository, letters):
+def bisected(repository, letters, likely=()):
     """Bisect the first commits, which have the `RUNS` of their letters; ? ends the budget."""
     good, bad = commit_range(repository, "HEAD~7", f"HEAD~{8 - len(letters)}")
     with cloned(repository, good, bad) as clone:
@@ -57,7 +57,8 @@ def bisected(repository, letters):
             mark = mark_of(runs, needed or 1)
             return bisection.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
 
-        result = bisect(clone, good, bad, run)
+        numbers = {int(clone.subject(one)): one for one in clone.candidates()}
+        result = bisect(clone, good, bad, run, [numbers[one] for one in likely])
     assert not clone.folder.exists()
     return result
 
@@ -89,6 +90,35 @@ def test_a_commit_is_blamed_only_if_its_parent_was_good(repository, letters, end
 
     assert (result.end, "".join(result.candidates.values())) == (end, candidates)
     assert (result.commit is not None) == (end == "found")
+
+
+@pytest.mark.parametrize("guilty", [1, 4, 7])
+@pytest.mark.parametrize("likely", [1, 4, 7])
+def test_the_commit_of_another_cause_saves_steps_but_misleads_nothing(repository, guilty, likely):
+    """Git goes on suggesting a commit after the answer is known."""
+    result = bisected(repository, "g" * guilty + "B" * (8 - guilty), [likely])
+
+    assert (result.end, [*result.candidates.values()]) == ("found", [str(guilty)])
+    assert guilty != likely or len(result.tested) <= 3
+
+
+def test_a_commit_that_twice_uses_up_the_time_is_skipped(repository, tmp_path):
+    """Otherwise no night would get past it."""
+    good, bad = commit_range(repository, "HEAD~1", "HEAD")
+
+    class Tester(CommitTester):
+        def _build(self, log):
+            raise OutOfTime
+
+    request = Question(run="", cause=Cause("set", "lost"), root="")
+    places = {"original": repository, "build_folder": tmp_path, "logs": tmp_path}
+    with cloned(repository, good, bad) as clone:
+        tester = Tester(clone=clone, work=None, request=request, end_s=inf, **places)
+        for _ in range(2):
+            with pytest.raises(OutOfTime):
+                tester.test(good, 5)
+
+        assert tester.test(good, 5).mark == "skip"
 
 
 @pytest.mark.parametrize(

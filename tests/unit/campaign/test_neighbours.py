@@ -5,11 +5,12 @@ import shlex
 import pytest
 
 from commands.campaign.repeating.neighbours import NEIGHBOURS_MAX, deciding_run
-from harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH
+from harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH, UNTIL_CRASH
 from harness.records.fix_evidence import NO_FAULTS, UNPROVEN
 from harness.scenario import At, FaultEntry, Scenario
 
 MISSED = "write snapshot 2"
+BEFORE = {"write log": 3, "fsync log": 3, "write snapshot": 1}
 
 
 def scenario_with(**value):
@@ -33,17 +34,23 @@ def on_disk(steps, bug=""):
         return (UNPROVEN if step == bug else None), {"disk_crashes": 1}
 
     scenario = scenario_with(steps=[f"arm-disk n1 kill before {MISSED}", "await-crash"])
-    return lack_after(scenario, {"disk_crashes": 1}, run), tried[1:]
+    failed = {"disk_crashes": 1, UNTIL_CRASH: {MISSED: BEFORE}}
+    return lack_after(scenario, failed, run), tried[1:]
 
 
 def test_code_that_reaches_the_crash_point_needs_no_neighbour():
     assert on_disk({"write snapshot": 2, "write log": 9}) == (None, [])
 
 
-def test_code_without_the_added_write_is_crashed_at_each_write_that_it_has():
-    steps = {"write snapshot": 1, "write log": 9, "fsync log": 9}
+def test_code_without_the_added_write_is_crashed_at_its_writes_and_its_new_steps():
+    steps = {"write snapshot": 1, "write log": 9, "fsync log": 9, "fsync snapshot": 4}
 
-    assert on_disk(steps) == (None, ["write snapshot 1", "write log 2"])
+    assert on_disk(steps) == (None, ["write snapshot 1", "write log 2", "fsync snapshot 1"])
+
+
+def test_code_that_has_not_come_as_far_as_the_failure_proves_nothing():
+    """Crashes at the writes of its log would pass."""
+    assert on_disk({"write log": 99, "fsync log": 99}) == (NO_FAULTS, [])
 
 
 def test_a_renamed_file_does_not_look_like_a_fix():
@@ -51,10 +58,6 @@ def test_a_renamed_file_does_not_look_like_a_fix():
     steps = {"write log": 9, "write image": 2, "write lock": 1}
 
     assert on_disk(steps, bug="write image 2")[0] == UNPROVEN
-
-
-def test_other_operations_count_only_if_the_code_has_none_of_that_kind():
-    assert on_disk({"rename snapshot": 1}) == (None, ["rename snapshot 1"])
 
 
 @pytest.mark.parametrize("files", [0, NEIGHBOURS_MAX + 1])

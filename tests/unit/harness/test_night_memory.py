@@ -13,12 +13,15 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from commands.campaign.judge.run_record import record_of
 from commands.campaign.nightly import observer
+from commands.campaign.nightly.observer import causes_in
 from commands.campaign.nightly.project import inputs_of
 from commands.campaign.nightly.pruning import prune
-from commands.campaign.nightly.reproducers import for_today, with_its_faults
+from commands.campaign.nightly.reproducers import for_today, with_its_faults, with_later_findings
 from commands.cli import main
 from harness.checkers.run.crash_facts import has_struck_alike
+from harness.checkers.signature import Cause
 from harness.errors import UserMistake
 from harness.records.night_evidence import Commit, Observation, Program, SeenCause
 from harness.records.night_folder import open_night
@@ -31,6 +34,7 @@ from harness.records.night_memory import (
 )
 from harness.records.night_plan import NightPlan
 from harness.records.night_progress import Done
+from harness.run_result import RunResult
 from harness.scenario import At, FaultEntry, Scenario
 from harness.store import Store
 from reports.night_page import write_pages
@@ -315,3 +319,21 @@ def test_an_entry_with_exact_faults_has_a_rate_for_each_release(monkeypatch, fau
     assert len(sources) == rates
     former = observer._former_settings(step, Scenario(workload="set", faults=faults))
     assert ("" in former) is not bool(faults)
+
+
+def test_a_reproducer_shows_a_cause_that_an_earlier_finding_of_its_checker_explains(tmp_path):
+    """Its rate was 0, so that no number of clean runs in a night showed the fix."""
+    evidence = [{"invariant": "I6", "time_ns": 1}, {"invariant": "I25", "time_ns": 2}]
+    checkers = {"agreement": {"valid": False, "evidence": evidence}}
+    results = {"format": 1, "valid": False, "seed": 1, "facts": {}, "checkers": checkers}
+    (tmp_path / "results.json").write_text(json.dumps(results))
+    record = record_of(RunResult.of(results), str(tmp_path))
+    known = [
+        SimpleNamespace(state="new", example=SeenCause(cause=Cause("agreement", one)))
+        for one in ("I25", "I99")
+    ]
+
+    seen = causes_in(with_later_findings(record, known), known)
+
+    assert "I25" in {one.cause.anomaly for one in seen}
+    assert "I99" not in {one.cause.anomaly for one in seen}
