@@ -15,6 +15,7 @@ from harness.records.failure_cause import Cause
 from harness.records.shrunk import FailureRate
 
 RATE_HITS: Final = 8
+RATE_HITS_WITHOUT_MISS: Final = 5
 RATE_RUNS_MAX: Final = 60
 """The rate is measured until the cause has shown so often, or for so many runs."""
 _WASTED_MIN: Final = 6
@@ -26,7 +27,8 @@ Both are multiplied by `Runs.runs_per_useful_run` of the bad commit.
 
 def is_rate_measured(runs: Runs) -> bool:
     """Return whether the bad commit needs no further run."""
-    return bool(runs.error) or runs.hits >= RATE_HITS or runs.total >= RATE_RUNS_MAX
+    hits = RATE_HITS_WITHOUT_MISS if runs.hits == runs.total else RATE_HITS
+    return bool(runs.error) or runs.hits >= hits or runs.total >= RATE_RUNS_MAX
 
 
 def clean_runs_for_a_step(rate: FailureRate, commits: int) -> int:

@@ -9,9 +9,9 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from commands.campaign.nightly.observer import Observer
+from commands.campaign.nightly.observer import Observer, reproducer_of
 from commands.campaign.nightly.processes import lead_session, restart_as_root, succeeds_in_process
-from commands.campaign.nightly.reproducers import Reproducers
+from commands.campaign.nightly.reproducers import RATE_HITS, Reproducers
 from commands.campaign.project.extensions import register_named, registered_files, reload
 from commands.campaign.project.systems import load_system
 from commands.campaign.run.places import Say
@@ -20,6 +20,7 @@ from commands.campaign.search.budget import slack_of
 from commands.campaign.search.runner import Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.known_names import known
+from harness.errors import HarnessError
 from harness.records.night_causes import KnownCause
 from harness.records.night_folder import NightFolder
 from harness.records.night_memory import RATES, causes_of_step, memory_folder, observation_file
@@ -44,20 +45,33 @@ def run_reproducers(
 ) -> None:
     """Try the reproducers of `causes`, as this `part` of the work of the entry `number`."""
     step, folder = plan.steps[number], night.step(number)
-    share_s = max(REPRODUCERS_SHARE * step.budget_s, REPRODUCERS_MIN_S)
+    # The memory's copy comes first: the user may shrink the other, which changes its rate.
+    places = [memory_folder(night.store, plan.name) / "runs", night.store]
+    least_s = max(REPRODUCERS_MIN_S, RATE_HITS * _longest_run_s(causes, places))
+    share_s = max(REPRODUCERS_SHARE * step.budget_s, least_s)
     call = partial(
         try_reproducers,
         step,
         causes,
         observation_file(folder, part),
-        # The memory's copy comes first: the user may shrink the other, which changes its rate.
-        places=[memory_folder(night.store, plan.name) / "runs", night.store],
+        places=places,
         end_s=time.time() + share_s,
         are_seen=part == RATES,
         files=registered_files(),
     )
     if not succeeds_in_process(call, share_s + slack_of(share_s)):
         notice(f"{step.name}: its reproducers did not end; see {folder / REPRODUCERS_LOG}")
+
+
+def _longest_run_s(causes: Sequence[KnownCause], places: Sequence[Path]) -> float:
+    """Return how long the slowest reproducer in real time took. One run gives no rate."""
+    longest_s = 0.0
+    for cause in causes:
+        with suppress(HarnessError, OSError):  # its own process says what is wrong with it
+            results = reproducer_of(cause, places).read_results()
+            if results.world != "sim":
+                longest_s = max(longest_s, results.duration_ns / 1e9)
+    return longest_s
 
 
 def try_reproducers(
