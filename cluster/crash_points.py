@@ -60,6 +60,9 @@ CATALOGUE: dict[str, str] = {
 }
 """Every crash point of any node, and what has happened when it is reached."""
 
+FAILURE_POINTS = frozenset({"reg.get_error", "reg.close_error", "reg.set_error", "reg.row_corrupt"})
+"""Points that make the store fail (`action` ``error``) instead of ending the node."""
+
 _SIDECAR_STEPS = {
     "tmp_created": "the new sidecar is created under a temporary name",
     "partial": "half of the new sidecar is written",

@@ -6,7 +6,14 @@ What a strike does is up to the world, which provides a `Strike`.
 from collections.abc import Callable
 from typing import Protocol
 
-from cluster.crash_points import ALL_POINTS, CATALOGUE, KEY_POINTS, SEGMENT_POINTS, VERSION_POINTS
+from cluster.crash_points import (
+    ALL_POINTS,
+    CATALOGUE,
+    FAILURE_POINTS,
+    KEY_POINTS,
+    SEGMENT_POINTS,
+    VERSION_POINTS,
+)
 from cluster.reference.storage.disk import Disk
 from cluster.requests import CrashOrder
 from cluster.trace import Event, FalseClaim, HitPoint, Passed
@@ -23,9 +30,6 @@ __all__ = [
     "UnknownCrashPoint",
     "check_order",
 ]
-
-FAILURE_POINTS = frozenset({"reg.get_error", "reg.close_error", "reg.set_error", "reg.row_corrupt"})
-"""Points that make the store fail (`action` ``error``) instead of ending the node."""
 
 
 class UnknownCrashPoint(ValueError):

@@ -14,6 +14,7 @@ from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec.structs import replace
 
+from cluster.crash_points import ALL_POINTS, FAILURE_POINTS
 from harness.checkers.run.crash_facts import has_struck_alike
 from harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH, UNTIL_CRASH
 from harness.records.fix_evidence import NO_FAULTS, NO_RULE, Lack
@@ -125,8 +126,6 @@ def _points(
     pattern: str, nth: int, facts: _Facts, failed: _Facts
 ) -> Iterator[tuple[bool, str, int]]:
     """Yield the earlier passes of a named point that was missed, and the others of its family."""
-    # A bisection must import the nodes of its commit first.
-    from nemesis.reference.point_names import points_matching  # noqa: PLC0415
 
     def hits(of: _Facts) -> int:
         counts = of.get("crash_points_hit", {})
@@ -134,8 +133,10 @@ def _points(
 
     if hits(facts) < hits(failed):
         yield from ((True, pattern, earlier) for earlier in range(1, nth))
-        family = points_matching(f"{pattern.partition('.')[0]}.*")
-        yield from ((False, point, 1) for point in family if not fnmatchcase(point, pattern))
+        family = f"{pattern.partition('.')[0]}.*"
+        for point in (one for one in ALL_POINTS if one not in FAILURE_POINTS):
+            if fnmatchcase(point, family) and not fnmatchcase(point, pattern):
+                yield False, point, 1
 
 
 def _with(items: Sequence[Any], place: int, item: object) -> list[Any]:

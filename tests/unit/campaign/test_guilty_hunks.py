@@ -33,6 +33,7 @@ def fewest(guilty, together=(), likely=()):
 
 @pytest.mark.parametrize("guilty", range(len(EDITS)))
 def test_one_hunk_of_twelve_is_found_in_a_few_steps(guilty):
+    """Each step halves them."""
     found, tried = fewest([guilty])
 
     assert found == [guilty]
@@ -54,6 +55,7 @@ def test_no_hunk_is_named_if_no_revert_cures():
 
 
 def test_the_hunk_of_another_cause_is_tried_first_but_not_believed():
+    """If it cures, that is the only step."""
     assert fewest([7], likely=[7]) == ([7], [{7}])
     assert fewest([2], likely=[7])[0] == [2]
 
@@ -101,6 +103,7 @@ def test_without_all_hunks_only_the_renames_are_left(repository):
 
 @pytest.mark.slow
 def test_one_hunk_is_reverted_and_the_others_stay(repository):
+    """The user's settings of git join no hunks."""
     reverts = Reverts(repository, "HEAD", "café x.py")
 
     commit = reverts.commit_without(reverts.edits[1:2])
@@ -159,6 +162,7 @@ def test_a_guilty_hunk_is_found_again_after_later_edits(added, today, lines):
 
 
 def test_the_debugger_prefers_the_last_visit_of_the_node_that_goes_wrong():
+    """Later visits do not count."""
     visits = [Visit("n1", 1), Visit("n1", 4), Visit("n2", 5), Visit("n1", 9)]
 
     assert last_visit(visits, 7, "n1") == 1

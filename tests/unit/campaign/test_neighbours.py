@@ -39,10 +39,12 @@ def on_disk(steps, bug=""):
 
 
 def test_code_that_reaches_the_crash_point_needs_no_neighbour():
+    """Its own run decides."""
     assert on_disk({"write snapshot": 2, "write log": 9}) == (None, [])
 
 
 def test_code_without_the_added_write_is_crashed_at_its_writes_and_its_new_steps():
+    """The sync of the log is neither."""
     steps = {"write snapshot": 1, "write log": 9, "fsync log": 9, "fsync snapshot": 4}
 
     assert on_disk(steps) == (None, ["write snapshot 1", "write log 2", "fsync snapshot 1"])
@@ -62,6 +64,7 @@ def test_a_renamed_file_does_not_look_like_a_fix():
 
 @pytest.mark.parametrize("files", [0, NEIGHBOURS_MAX + 1])
 def test_no_neighbour_and_too_many_are_no_evidence(files):
+    """None of them is run."""
     assert on_disk({f"write file-{number}": 2 for number in range(files)}) == (NO_FAULTS, [])
 
 

@@ -3,8 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from commands.campaign.bisect.commit_runs import Question, count_run
-from commands.campaign.bisect.rules import Runs
+from commands.campaign.bisect.commit_runs import Question, count_seed, try_seed
 from commands.campaign.judge.goals import Fix, Goal, Goals, a_night_later
 from commands.campaign.judge.run_record import ERROR, REPLACED, RunRecord, record_of
 from commands.campaign.judge.second_tries import after_second_try, needs_second_try
@@ -15,6 +14,7 @@ from commands.campaign.search.attempt_result import result_of
 from harness.checkers.acceptance import MASKED
 from harness.checkers.run.cut_off import BUDGET, WAITED
 from harness.checkers.signature import Cause
+from harness.records.bisection import Runs
 from harness.records.cluster_states import STAGES_PASSED
 from harness.records.fix_evidence import MAY_BE_HIDDEN
 from harness.run_result import RunResult
@@ -93,7 +93,8 @@ def test_a_bisection_counts_a_run_as_clean_only_if_the_judge_does(outcome):
     runs, found = Runs(), results(outcome)
     finished = Finished(scenario=SCENARIO, results=found, history=[], trace=[], draws={})
 
-    count_run(runs, finished, Question(run="", cause=BUG, root=""), results("failed"))
+    seed = try_seed(lambda _: finished, BUG, results("failed"), SCENARIO)
+    count_seed(runs, seed, Question(run="", cause=BUG, root=""), results("failed"))
 
     assert (runs.total, runs.clean, runs.hits) == (1, outcome == "passed", outcome == "failed")
 

@@ -44,6 +44,7 @@ def test_causes_share_a_card_by_their_hunks_or_else_by_their_run(
 
 
 def test_a_fixed_cause_hides_no_open_one_on_its_card():
+    """They stand in different parts of the page."""
     causes = [CardFacts("a", "fixed", found("c", 1), ()), CardFacts("b", "", found("c", 1), ())]
 
     assert first_of_cards(causes) == {"a": "a", "b": "b"}
