@@ -35,10 +35,16 @@ ENTRIES = {
 worlds = ["local"]
 scenario = { time_limit_s = 4.0, nemesis = ["power"], options = { durability = "data" } }""",
     "store": """search = true
-worlds = ["sim"]
+worlds = ["local"]
 scenario = { system = "./examples/raft_store/system.py" }""",
 }
-PLAN = 'name = "night"\n[[entries]]\nname = "{name}"\nbudget = "1m"\n{entry}\n'
+PLAN = """name = "night"
+shrink = "3m"  # as in the plan that `reprise new` writes
+[[entries]]
+name = "{name}"
+budget = "1m"
+{entry}
+"""
 HARMLESS_COMMITS, HARMLESS_CHANGES = 8, 5
 Mistake = dict[str, str]
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -18,6 +19,7 @@ PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 PLAN = """
 name = "cluster"
 shrink = "0s"
+bisect = "1h"
 [[entries]]
 name = "one seed"
 run = "registry"
@@ -29,15 +31,20 @@ CHANGES = """
     cd cluster/reference
     sed -i 's/bool(entries) or hard_state/bool(entries) and hard_state/' raft/core.py
     commit '<b>Tidy</b> with hunter2hunter2'
+    sed -i '1a # This moves the line.' raft/core.py
     sed -i 's/oldest = next(iter(by_client))/oldest, *_ = by_client/' machine/sessions.py
     commit 'Harmless'
 """
 
 
-def night(copy, store):
-    words = [sys.executable, "-P", "-m", "commands.cli", "nightly", "plan.toml", f"--store={store}"]
+def reprise(copy, *words, **more):
     variables = {**os.environ, "PYTHONPATH": str(copy), "DB_PASSWORD": "hunter2hunter2"}
-    return subprocess.run(words, cwd=copy, env=variables, check=False).returncode
+    command = [sys.executable, "-P", "-m", "commands.cli", *words]
+    return subprocess.run(command, cwd=copy, env=variables, text=True, check=False, **more)
+
+
+def night(copy, store):
+    return reprise(copy, "nightly", "plan.toml", f"--store={store}").returncode
 
 
 def test_a_night_names_the_guarantee_the_commits_and_the_line_that_ran(tmp_path, require):
@@ -55,9 +62,14 @@ def test_a_night_names_the_guarantee_the_commits_and_the_line_that_ran(tmp_path,
     assert night(copy, store) == 1
 
     folder = shutil.copytree(max(store.glob("nights/cluster/2*")), tmp_path / "artifact")
+    cause = json.loads((folder / "results.json").read_text())["causes"][0]
+    debugged = reprise(
+        copy, "replay", store / cause["run"], "--debug", input="quit\n", stdout=subprocess.PIPE
+    )
+    assert re.search(r"^-> .*bool\(entries\) and hard_state", debugged.stdout, re.MULTILINE)
     shutil.rmtree(copy)
-    changes = json.loads((folder / "results.json").read_text())["causes"][0]["changes"]
-    executed = {Path(hunk["file"]).name: hunk["is_executed"] for hunk in changes["hunks"]}
+    hunks = [hunk for hunk in cause["changes"]["hunks"] if hunk["function"]]
+    executed = {Path(hunk["file"]).name: hunk["is_executed"] for hunk in hunks}
     assert executed == {"core.py": True, "sessions.py": False}
     with Browser(require("chromium", "shows the pages")) as browser:
         page = browser.page(folder / "index.html")
@@ -65,7 +77,8 @@ def test_a_night_names_the_guarantee_the_commits_and_the_line_that_ran(tmp_path,
         assert text.index("“one seed”: synced writes survived") < text.index("rules of Raft")
         assert "<b>Tidy</b> with" in text
         assert "hunter2" not in text
-        marked = page.evaluate("document.querySelector('.changes .marked').innerText")
+        assert text.count("bool(entries) and hard_state") == 1, "all else is folded"
+        marked = page.evaluate("document.querySelector('.changes .marked').textContent")
         assert "bool(entries) and hard_state" in marked
         link = urlparse(page.evaluate("document.querySelector('.standing a').href"))
         assert Path(unquote(link.path)).is_relative_to(folder)
