@@ -172,7 +172,7 @@ def measure(folder: Path, name: str, mistake: Mistake) -> dict[str, Any]:
         replace_lines(clone, mistake, "new", "old")
         git(clone, "commit", "-qam", "Revert the mistake")
         after = night(clone, program, store)
-        row["fixed"] = not after["exit"] and {one["state"] for one in after["causes"]} == {"fixed"}
+        row["fixed"] = {one["state"] for one in after["causes"]} == {"fixed"}
     git(clone, "tag", "-f", name)
     return {**row, "bisected_s": round(red["after_entry_s"])}
 

@@ -133,7 +133,7 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
         if self.bisection and self.bisection.commit:
             return ""
         if self.not_bisected:
-            return f"It was not bisected: {self.not_bisected}."
+            return f"Not bisected: {self.not_bisected}"  # it may end in a command
         return without_commit(self.bisection, self.good_commit) if self.bisection else ""
 
     @staticmethod
