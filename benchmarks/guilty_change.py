@@ -30,11 +30,11 @@ GROUPS = {
     for group in ("known", "blind")
 }
 ENTRIES = {
-    "cluster": 'search = "registry"',
+    "cluster": 'search = "registry"\nscenario = { options = { stress_disks = true } }',
     "real nodes": """run = "registry"
 worlds = ["local"]
 scenario = { time_limit_s = 4.0, nemesis = ["power"], options = { durability = "data" } }""",
-    "store": """search = true
+    "store": """search = "register"
 worlds = ["local"]
 scenario = { system = "./examples/raft_store/system.py" }""",
 }
