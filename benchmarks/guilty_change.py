@@ -45,6 +45,7 @@ name = "{name}"
 budget = "1m"
 {entry}
 """
+STORE = "examples/raft_store"
 HARMLESS_COMMITS, HARMLESS_CHANGES = 8, 5
 Mistake = dict[str, str]
 
@@ -56,11 +57,11 @@ def git(clone: Path, *words: str) -> str:
 
 
 def night(clone: Path, program: str, store: Path) -> dict[str, Any]:
-    """Run a night with the code of the clone, and return its results and the time it took."""
+    """Run a night of the program in the clone, and return its results and the time it took."""
     (clone / "plan.toml").write_text(PLAN.format(name=program, entry=ENTRIES[program]))
     command = [sys.executable, "-P", "-m", "commands.cli", "nightly", "plan.toml", "--store", store]
     with store.with_suffix(".txt").open("a") as log:
-        variables = {**os.environ, "PYTHONPATH": str(clone)}
+        variables = {**os.environ, **({} if program == "store" else {"PYTHONPATH": str(clone)})}
         code = subprocess.call(command, cwd=clone, env=variables, stdout=log, stderr=log)
     folder = max(store.glob("nights/night/2*"))
     # The rates of the new causes are the last thing that the entry measures.
@@ -155,10 +156,28 @@ def outcome(red: dict[str, Any], guilty: str, hunks: list[str]) -> str:
     return "right"
 
 
+def good_clone(folder: Path, program: str) -> Path:
+    """Return a repository without any mistake. The example store gets its own, like a user's."""
+    clone = folder / ("store" if program == "store" else "clone")
+    if not clone.exists():
+        if program == "store":
+            shutil.copytree(
+                ROOT / STORE, clone / STORE, ignore=shutil.ignore_patterns("__pycache__")
+            )
+            git(clone, "init", "-q")
+            git(clone, "add", ".")
+            git(clone, "commit", "-qm", "Begin")
+        else:
+            git(ROOT, "clone", "-q", ".", str(clone))
+        git(clone, "tag", "good")
+    git(clone, "reset", "-q", "--hard", "good")
+    return clone
+
+
 def measure(folder: Path, name: str, mistake: Mistake) -> dict[str, Any]:
     """Run the nights of one mistake."""
-    clone, program = folder / "clone", mistake["program"]
-    git(clone, "reset", "-q", "--hard", "good")
+    program = mistake["program"]
+    clone = good_clone(folder, program)
     green = folder / f"green {program}"
     if not green.exists() and night(clone, program, green)["exit"]:
         shutil.rmtree(green)
@@ -184,9 +203,6 @@ def main() -> None:
     parser.add_argument("--only", default="known,blind", help="these groups or mistakes")
     given = parser.parse_args()
     folder, asked = given.folder.resolve(), given.only.split(",")
-    if not (folder / "clone").exists():
-        git(ROOT, "clone", "-q", ".", str(folder / "clone"))
-        git(folder / "clone", "tag", "good")
     for group, mistakes in GROUPS.items():
         rows = []
         for name in (name for name in mistakes if group in asked or name in asked):
