@@ -164,7 +164,7 @@ def good_clone(folder: Path, program: str) -> Path:
             shutil.copytree(
                 ROOT / STORE, clone / STORE, ignore=shutil.ignore_patterns("__pycache__")
             )
-            git(clone, "init", "-q")
+            git(clone, "init", "-qb", "main")
             git(clone, "add", ".")
             git(clone, "commit", "-qm", "Begin")
         else:

@@ -12,12 +12,13 @@ from reports.wording import counted
 _GOES_ON: Final = "the next night goes on"
 _ENDS_OF_A_NIGHT: Final = {
     "skipped": "Some commits could not be judged, so it may have come with any of these:",
-    "budget": f"The time for bisecting has ended, and {_GOES_ON}. It came with one of these:",
+    "budget": f"The time for bisecting has ended, and {_GOES_ON}; the key bisect of the plan gives "
+    "it more. It came with one of these:",
     "interrupted": f"The bisection was interrupted, and {_GOES_ON}. It came with one of these:",
 }
 
 
-def without_commit(result: Bisection, good: str) -> str:
+def without_commit(result: Bisection, good: str, *, is_dirty: bool) -> str:
     """Return why a night blames no commit after the `good` one. Candidates may follow."""
     if result.end == "already there" and result.tested[-1].commit != good:
         return (
@@ -26,15 +27,17 @@ def without_commit(result: Bisection, good: str) -> str:
         )
     if result.end == "already there":
         return (
-            f"No commit is to blame: it shows in {result.tested[-1].commit[:7]} too, so it is "
-            "older than the last good night. Only chance had hidden it, unless something outside "
-            "of the repository has changed."
+            f"No commit is blamed: it shows in {result.tested[-1].commit[:7]} too, so it is older "
+            "than the last good night. Only chance had hidden it, unless that night differed in "
+            "something that is not committed."
         )
     if result.end == "not shown":
-        bad = result.tested[0]
+        bad, reason = result.tested[0], "It may be rare, or need a file that git does not track."
+        if is_dirty:
+            reason = "The night has also tested edits that are not committed; look at these."
         return (
             f"No commit is blamed, because a clean checkout of {bad.commit[:7]} does not show it "
-            f"({runs_phrase(bad)}). It may be rare, or need a file that is not committed."
+            f"({runs_phrase(bad)}). {reason}"
         )
     return _ENDS_OF_A_NIGHT[result.end]
 

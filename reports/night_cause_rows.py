@@ -134,7 +134,10 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
             return ""
         if self.not_bisected:
             return f"Not bisected: {self.not_bisected}"  # it may end in a command
-        return without_commit(self.bisection, self.good_commit) if self.bisection else ""
+        if self.bisection is None:
+            return ""
+        is_dirty = self.last_seen.commit.is_dirty
+        return without_commit(self.bisection, self.good_commit, is_dirty=is_dirty)
 
     @staticmethod
     def day(night: str) -> str:
@@ -233,7 +236,7 @@ def _commit_lines(cause: CauseRow) -> list[str]:
     commits = [*result.candidates.items()] if result else []
     is_older = result is not None and result.end == "already there"
     if cause.changes and cause.state != "open" and not (commits or is_older):
-        commits = [(one.id, one.subject) for one in cause.changes.commits]
+        commits = [(one.id or "edits,", one.subject) for one in cause.changes.commits]
     lines += [f"  since then: {one[:7]} {subject}" for one, subject in commits[:_COMMITS_SHOWN]]
     lines += ["  and more commits on the page"] if commits[_COMMITS_SHOWN:] else []
     return [*lines, cause.changes.remark] if cause.changes and cause.changes.remark else lines

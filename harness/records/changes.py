@@ -10,6 +10,7 @@ from difflib import SequenceMatcher
 from typing import Final, Literal
 
 import msgspec
+from msgspec.structs import replace
 
 _CONTEXT: Final = 3
 _LINES_MAX: Final = 60
@@ -115,6 +116,9 @@ def hunk_between(
         *numbered("+", added.start, added.stop),
         *numbered(" ", added.stop, added.stop + _CONTEXT),
     ]
+    # Indentation that all lines share would push them out of a narrow window.
+    margin = min((len(one.text) - len(one.text.lstrip()) for one in lines if one.text), default=0)
+    lines = [replace(one, text=one.text[margin:]) for one in lines]
     functions = _functions_by_line("\n".join(after)) if file.endswith(".py") else {}
     numbers = [place + 1 for place in added] or [added.start]
     return Hunk(

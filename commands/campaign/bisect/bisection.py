@@ -1,15 +1,19 @@
 """The course of a bisection: test both ends, then the commits that git chooses, and then the guilty
 one without some of its hunks.
+
+A rare failure needs many runs for each good commit. So one clean run a step first gives a guess,
+and only that is then tested in full. A wrong guess costs time, and decides nothing.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from commands.campaign.bisect.clone import Clone
 from commands.campaign.bisect.hunks import Edits, smaller_cures
 from commands.campaign.bisect.reverts import Reverts
-from commands.campaign.bisect.rules import clean_runs_for_a_step, confidence_in
+from commands.campaign.bisect.rules import clean_runs_for_a_step, confidence_in, is_worth_a_guess
 from commands.campaign.run.cutting_off import OutOfTime
 from harness.records.bisection import Bisection, Cure, End, Mark, Runs, TestedCommit
 from harness.records.changes import Hunk
@@ -53,21 +57,23 @@ def cure_of(commit: str, reverts: Reverts, test: TestCommit, likely: Sequence[Hu
     cure = Cure(hunks_in_commit=len(reverts.edits))
     runs: dict[Edits, Runs] = {}
 
-    def test_without(edits: Edits) -> Mark:
-        needed = clean_runs_for_a_step(cure.before.rate, len(reverts.edits))
-        tested = test(reverts.commit_without(edits), needed)
+    def test_without(clean_needed: int, edits: Edits) -> Mark:
+        tested = test(reverts.commit_without(edits), clean_needed)
         runs[edits] = tested.runs
         return tested.mark
 
-    places = {hunk.place for hunk in likely if commit.startswith(hunk.commit)}
-    files = {hunk.file for hunk in likely}
-    first = [one for one in reverts.edits if one.file in files]
-    first = [one for one in first if reverts.shown(one).place in places]
+    files, places = {hunk.file for hunk in likely}, {hunk.place for hunk in likely}
+    first = tuple(
+        one for one in reverts.edits if one.file in files and reverts.shown(one).place in places
+    )
     try:
         cure.before = test(commit, None).runs
-        suspects = reverts.edits if cure.before.hits else ()
-        for edits in smaller_cures(suspects, test_without, tuple(first) if suspects else ()):
-            cure.hunks, cure.reverted = [*map(reverts.shown, edits)], runs[edits]
+        if cure.before.hits:
+            needed = clean_runs_for_a_step(cure.before.rate, len(reverts.edits))
+            if is_worth_a_guess(cure.before, needed):
+                first = [(), *smaller_cures(reverts.edits, partial(test_without, 1), first)][-1]
+            for edits in smaller_cures(reverts.edits, partial(test_without, needed), first):
+                cure.hunks, cure.reverted = [*map(reverts.shown, edits)], runs[edits]
         cure.end = "found" if cure.hunks else "none"
     except OutOfTime:
         cure.end = "budget"
@@ -85,28 +91,42 @@ def _narrow(
 ) -> End:
     """Add to `tested` until git has no further commit to test."""
     good, bad = ends
-    tested.append(test(bad, None))
-    if tested[0].mark != "bad":
+    tested.append(first := test(bad, None))
+    if first.mark != "bad":
         return "not shown"
-    clean_needed = clean_runs_for_a_step(tested[0].runs.rate, len(clone.candidates()))
+    clean_needed = clean_runs_for_a_step(first.runs.rate, len(clone.candidates()))
+    if is_worth_a_guess(first.runs, clean_needed):
+        try:
+            _steps(clone, good, lambda commit: test(commit, 1), [first], likely)
+            likely = clone.candidates()[:1]
+        finally:
+            clone.begin(good, bad)
+    return _steps(clone, good, lambda commit: test(commit, clean_needed), tested, likely)
 
-    def is_new(commit: str) -> bool:
-        return commit not in [one.commit for one in tested]
+
+def _steps(
+    clone: Clone,
+    good: str,
+    test: Callable[[str], TestedCommit],
+    tested: list[TestedCommit],
+    likely: Sequence[str],
+) -> End:
+    def is_open(commit: str) -> bool:
+        """Once git has found the commit, it leaves its last suggestion as it was."""
+        return commit not in [one.commit for one in tested] and commit in clone.candidates()
 
     def try_commit(commit: str) -> None:
-        tested.append(test(commit, clean_needed))
+        tested.append(test(commit))
         clone.mark(commit, tested[-1].mark)
 
     for suspect in (one for one in likely if one in clone.candidates()):
-        for commit in (suspect, clone.parent(suspect)):
-            if is_new(commit) and commit in clone.candidates():
-                try_commit(commit)
+        for commit in filter(is_open, (suspect, clone.parent(suspect))):
+            try_commit(commit)
     if not _has_good(tested):
-        tested.append(test(good, clean_needed))
+        tested.append(test(good))
         if tested[-1].mark == "bad":
             return "already there"
-    # Once git has found the commit, it leaves its last suggestion as it was.
-    while is_new(commit := clone.next_commit()) and commit in clone.candidates():
+    while is_open(commit := clone.next_commit()):
         try_commit(commit)
     return "found"
 

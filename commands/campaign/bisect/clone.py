@@ -81,7 +81,11 @@ class Clone:
     def __init__(self, folder: Path, original: Path, good: str, bad: str) -> None:
         self.folder, self._original = folder, original
         _git(folder, "update-ref", "--no-deref", "HEAD", bad)
-        _git(folder, "bisect", "start", "--no-checkout", bad, good)
+        self.begin(good, bad)
+
+    def begin(self, good: str, bad: str) -> None:
+        """Forget all marks."""
+        _git(self.folder, "bisect", "start", "--no-checkout", bad, good)
 
     def next_commit(self) -> str:
         """Return the commit that git wants tested. At the end it is one that was tested before."""

@@ -18,6 +18,7 @@ RATE_HITS: Final = 8
 RATE_HITS_WITHOUT_MISS: Final = 5
 RATE_RUNS_MAX: Final = 60
 """The rate is measured until the cause has shown so often, or for so many runs."""
+_FEW_RUNS: Final = 5
 _WASTED_MIN: Final = 6
 _WASTED_PER_CLEAN_RUN: Final = 4
 """A commit is skipped when so many runs, and so many more for each clean one, have told nothing.
@@ -35,6 +36,11 @@ def clean_runs_for_a_step(rate: FailureRate, commits: int) -> int:
     """Return how many clean runs make a commit good, in a bisection of so many `commits`."""
     steps = commits.bit_length() + 1  # the commit that the user calls good is tested too
     return clean_runs_needed(rate.failed, rate.runs, 1 - (1 - CONFIDENCE) / steps)
+
+
+def is_worth_a_guess(of_bad_commit: Runs, clean_needed: int) -> bool:
+    """Return whether a good commit needs so many runs that a first pass with fewer saves time."""
+    return clean_needed * of_bad_commit.runs_per_useful_run > _FEW_RUNS
 
 
 def similar_cause(cause: Cause, others: Sequence[Cause], distinct: Collection[Cause]) -> str:

@@ -100,6 +100,10 @@ def _order(
             "no earlier night has tested another commit; if one has passed this commit, "
             "only chance had hidden it"
         )
+    if cause.fixed and cause.fixed.commit.is_dirty and cause.fixed.commit.id == cause.good_commit:
+        raise UserMistake(
+            "its fix was not committed when it was tested, so no commit is known to be good"
+        )
     here = Path(step.folder).resolve()
     project, repository, _ = find_program(run, here)
     command = plan.build if project else ""

@@ -102,7 +102,7 @@ class Restores:
                 "{restores_proven:restore}; {writes_in_backups:write} read back",
                 needs=(
                     ("restores_of_unknown_data", "local_state, or a backup at the leader"),
-                    ("restores_without_restart", "writes and a restart of all after it"),
+                    ("restores_without_restart", "writes before and after a later restart of all"),
                 ),
             ),
         ),

@@ -102,6 +102,28 @@ def test_the_commit_of_another_cause_saves_steps_but_misleads_nothing(repository
     assert guilty != likely or len(result.tested) <= 3
 
 
+@pytest.mark.parametrize("deceiving", [(), (2, 3), (2, 3, 4, 5, 6)])
+def test_a_rare_cause_is_guessed_with_few_runs_and_then_proved_with_all(repository, deceiving):
+    """It came with commit 2. The first run of a deceiving commit passes."""
+    good, bad = commit_range(repository, "HEAD~7", "HEAD")
+    in_full = []
+    with cloned(repository, good, bad) as clone:
+
+        def run(commit, needed):
+            number = int(clone.subject(commit))
+            passes = number < 2 or (needed == 1 and number in deceiving)
+            runs = Runs(clean=needed) if passes else Runs(hits=2, clean=58)
+            in_full.extend([number] if passes and needed > 1 else [])
+            mark = mark_of(runs, needed or 1)
+            return bisection.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
+
+        result = bisect(clone, good, bad, run)
+
+    assert (result.end, [*result.candidates.values()]) == ("found", ["2"])
+    assert result.confidence > 0.95
+    assert deceiving or in_full == [1]
+
+
 def test_a_commit_that_twice_uses_up_the_time_is_skipped(repository, tmp_path):
     """Otherwise no night would get past it."""
     good, bad = commit_range(repository, "HEAD~1", "HEAD")
