@@ -29,7 +29,7 @@ from harness.records.old_nights import observations_from_journal
 from harness.store import write_atomically
 from harness.toml_reader import NotToml, parse_toml
 
-RECHECK, OWN_RUNS, RATES = "1-reproducers", "2-runs", "3-rates"
+RECHECK, OWN_RUNS, RATES, FIXES = "1-reproducers", "2-runs", "3-rates", "4-fixes"
 """The parts of an entry's work. They name the files of its observations, which sort by time."""
 _ENDED, _UNFINISHED = "causes.json", "unfinished.json"
 

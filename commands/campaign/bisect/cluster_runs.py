@@ -7,6 +7,7 @@ together, the commit's own harness runs them. Either uses this Python and its li
 from __future__ import annotations
 
 import importlib.util
+import itertools
 import os
 import re
 import subprocess
@@ -14,9 +15,11 @@ import sys
 import tempfile
 import tomllib
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Generator
+from contextlib import closing
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -24,6 +27,7 @@ from msgspec.structs import replace
 from cluster.decoding import prepared
 from commands.campaign.bisect.commit_runs import (
     Question,
+    Seed,
     count_seed,
     end_when_asked,
     prepare_world,
@@ -31,9 +35,11 @@ from commands.campaign.bisect.commit_runs import (
     write_answer,
 )
 from commands.campaign.bisect.rules import mark_of
+from commands.campaign.run.executor import Inline, Processes
 from commands.campaign.run.outcome import Finished
 from commands.campaign.subjects.catalogue import subject_of_run
 from commands.campaign.subjects.known_names import known_in
+from harness.checkers.signature import Cause
 from harness.errors import RunFailed
 from harness.records.bisection import Runs
 from harness.records.shrunk import smallest_run
@@ -41,8 +47,9 @@ from harness.run_result import RunResult
 from harness.scenario import Scenario, dump_scenario, load_scenario
 from harness.store import RunFolder, open_run
 
-_Execute = Callable[[RunFolder, Scenario], Finished]
-"""Runs a scenario that repeats a reproducer."""
+_RUNS_BEFORE_WORKERS: Final = 12
+_Execute = Callable[[Path, Scenario], Finished]
+"""Runs a scenario that repeats the reproducer in a folder."""
 
 
 class ClusterRequest(Question, frozen=True, kw_only=True):
@@ -82,23 +89,31 @@ def _runs(request: ClusterRequest, execute: _Execute, keep: Callable[[Runs], Non
     # Containers and hosts would get today's code.
     stored = stored if stored.simulated else replace(stored, world="local")
 
-    def run(later: int) -> None:
-        scenario = replace(stored, seed=stored.seed + later)
-        seed = try_seed(partial(execute, reproducer), request.cause, failed, scenario)
+    try_later = partial(
+        _try_later, partial(execute, reproducer.path), request.cause, failed, stored
+    )
+
+    def count(seed: Seed) -> None:
         results = seed.run.results if seed.run else RunResult()
         if results.valid is True and request.cause.checker not in results.checkers:
             runs.without_rule += 1  # an old harness lacks the checker
         else:
             count_seed(runs, seed, request, failed)
 
+    def count_fresh_seeds() -> None:
+        jobs = request.jobs if stored.simulated else 1
+        with closing(_in_order(try_later, runs.total + 1, jobs)) as seeds:
+            while not request.is_answered_by(runs):
+                keep(runs)
+                count(next(seeds))
+
     try:
         if needed is not None and not runs.total:
-            run(0)
-        while not request.is_answered_by(runs):
-            keep(runs)
-            run(runs.total + 1)
+            count(try_later(0))
+        count_fresh_seeds()
         if needed is None and not runs.hits:
-            run(0)
+            count(try_later(0))
+            count_fresh_seeds()
     except Exception as error:  # noqa: BLE001 - the code of a commit may raise anything
         traceback.print_exc()
         kind = "" if isinstance(error, RunFailed) else f"it does not run: {type(error).__name__}: "
@@ -106,10 +121,30 @@ def _runs(request: ClusterRequest, execute: _Execute, keep: Callable[[Runs], Non
     return runs
 
 
+def _try_later(
+    run: Callable[[Scenario], Finished],
+    cause: Cause,
+    failed: RunResult,
+    stored: Scenario,
+    later: int,
+) -> Seed:
+    """Try the seed so many after that of `stored`. A worker need not send the trace."""
+    seed = try_seed(run, cause, failed, replace(stored, seed=stored.seed + later))
+    return seed._replace(run=seed.run and replace(seed.run, trace=(), draws={}))
+
+
+def _in_order(try_later: Callable[[int], Seed], first: int, jobs: int) -> Generator[Seed]:
+    """Most commits need fewer runs than the start of workers would take."""
+    yield from map(try_later, range(first, first + _RUNS_BEFORE_WORKERS))
+    with closing(Processes(jobs) if jobs > 1 else Inline()) as executor:
+        yield from executor.map(try_later, itertools.count(first + _RUNS_BEFORE_WORKERS))
+
+
 def _in_todays_harness(
-    request: ClusterRequest, folder: Path, run: RunFolder, scenario: Scenario
+    request: ClusterRequest, folder: Path, reproducer: Path, scenario: Scenario
 ) -> Finished:
     _import_from_commit(request)
+    run = RunFolder(reproducer)
     subject = subject_of_run(run)
     scenario = load_scenario(dump_scenario(scenario), known_in(run))
     if not scenario.simulated:
@@ -138,7 +173,7 @@ def _import_from_commit(request: ClusterRequest) -> None:
 
 
 def _in_own_harness(
-    request: ClusterRequest, folder: Path, _run: RunFolder, scenario: Scenario
+    request: ClusterRequest, folder: Path, _reproducer: Path, scenario: Scenario
 ) -> Finished:
     """Call the commit's command line, but not its script, which would build an environment."""
     if not Path(request.root, "commands/cli/__main__.py").is_file():  # today's would stand in

@@ -61,6 +61,8 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     cause: Cause
     root: str
     reach: SshAccess = msgspec.field(default_factory=SshAccess)
+    jobs: int = 1
+    """So many simulated runs are made at once."""
     clean_needed: int | None = None
     earlier: Runs = msgspec.field(default_factory=Runs)
     """The runs that the commit has had before the time ended."""
@@ -80,7 +82,6 @@ class Request(Question, frozen=True, kw_only=True):
     """The question to a commit of a system."""
 
     project: Project
-    jobs: int
     extensions: dict[str, str]
     """The name of a workload or nemesis -> today's file of it, from `root`."""
 

@@ -138,6 +138,7 @@ def _tester(
         "cause": order.cause,
         "root": str(clone.folder / place),
         "reach": order.reach,
+        "jobs": order.jobs,
     }
     setting: dict[str, Any] = {
         "clone": clone,
@@ -152,7 +153,7 @@ def _tester(
         return CommitTester(work=run_cluster_commit, request=asked, **setting)
     today = _todays_files(project, order.run, repository / place)
     own = {name: today.rules[file] for name, file in project.extensions.items()}
-    request = Request(**question, project=project, jobs=order.jobs, extensions=own)
+    request = Request(**question, project=project, extensions=own)
     return SystemTester(work=run_commit, request=request, today=today, build=order.build, **setting)
 
 

@@ -15,9 +15,13 @@ from harness.records.failure_cause import Cause
 from harness.records.shrunk import FailureRate
 
 RATE_HITS: Final = 8
-RATE_HITS_WITHOUT_MISS: Final = 5
-RATE_RUNS_MAX: Final = 60
-"""The rate is measured until the cause has shown so often, or for so many runs."""
+FEWER_HITS: Final = 5
+"""The rate is measured until the cause has shown so often. Fewer hits do if no run has missed it,
+or after `RUNS_WITHOUT_HIT` runs.
+"""
+RUNS_WITHOUT_HIT: Final = 60
+RATE_RUNS_MAX: Final = 300
+"""A rate of one hit is so uncertain that each good commit would need more runs than these."""
 _FEW_RUNS: Final = 5
 _WASTED_MIN: Final = 6
 _WASTED_PER_CLEAN_RUN: Final = 4
@@ -28,8 +32,10 @@ Both are multiplied by `Runs.runs_per_useful_run` of the bad commit.
 
 def is_rate_measured(runs: Runs) -> bool:
     """Return whether the bad commit needs no further run."""
-    hits = RATE_HITS_WITHOUT_MISS if runs.hits == runs.total else RATE_HITS
-    return bool(runs.error) or runs.hits >= hits or runs.total >= RATE_RUNS_MAX
+    if runs.error or not runs.hits:
+        return bool(runs.error) or runs.total >= RUNS_WITHOUT_HIT
+    do_fewer = runs.hits == runs.total or runs.total >= RUNS_WITHOUT_HIT
+    return runs.hits >= (FEWER_HITS if do_fewer else RATE_HITS) or runs.total >= RATE_RUNS_MAX
 
 
 def clean_runs_for_a_step(rate: FailureRate, commits: int) -> int:

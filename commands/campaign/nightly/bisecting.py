@@ -12,6 +12,7 @@ from cluster.systems.secrets_around import secrets_around
 from commands.campaign.bisect.clone import last_common_commit
 from commands.campaign.bisect.job import Order, bisect_run, find_program, note_guilty_hunks
 from commands.campaign.nightly.project import build
+from commands.campaign.nightly.reproducer_process import run_reproducers
 from commands.campaign.run.places import ignore, reach_from_environment
 from commands.campaign.run.progress import Progress
 from commands.campaign.subjects.catalogue import subject_of
@@ -23,7 +24,7 @@ from harness.records.night_bisections import KeptBisection, read_bisection, writ
 from harness.records.night_causes import KnownCause
 from harness.records.night_evidence import digest
 from harness.records.night_folder import NightFolder
-from harness.records.night_memory import read_memory
+from harness.records.night_memory import FIXES, causes_of_step, read_memory
 from harness.records.night_plan import NightPlan, Step
 from harness.records.project import Project
 from harness.records.shrunk import smallest_run
@@ -38,6 +39,8 @@ _ON_REQUEST: Final = f'the plan needs bisect = "{BUDGET_S / 60:g}m" for that'
 
 def bisect_causes(plan: NightPlan, night: NightFolder, bar: Progress) -> None:
     """Bisect the causes that fail the night, or go on with that. Raises KeyboardInterrupt."""
+    began_s, has_built = time.monotonic(), False
+    _prove_fixes(plan, night, bar, began_s)
     steps = {step.name: step for step in plan.steps}
     memory = read_memory(night.store, plan.name)
     causes = [one for one in memory.causes if memory.fails_night(one) and one.entry in steps]
@@ -46,17 +49,15 @@ def bisect_causes(plan: NightPlan, night: NightFolder, bar: Progress) -> None:
     kept.sort(
         key=lambda one: (not _is_quick(one[0], steps[one[0].entry]), one[1].turns, -_rate(one[0]))
     )
-    began_s, has_built = time.monotonic(), False
     for cause, own in kept:
         step = steps[cause.entry]
         keep = partial(write_bisection, night.store, plan.name, cause, own)
-        budget_s = plan.bisect_s or (QUICK_BUDGET_S if _is_quick(cause, step) else BUDGET_S)
         try:
             if own.result and _is_final(own.result):  # its run may be a new copy
                 note_guilty_hunks(_run_of(cause, night), cause.example.cause, own.result)
                 continue
             order = _order(plan, step, cause, _run_of(cause, night), own)(
-                end_s=began_s + budget_s,
+                end_s=began_s + _budget_s(plan, cause, step),
                 likely=[other.result for _, other in kept if other.result and other is not own],
                 keep=keep,
             )
@@ -74,6 +75,30 @@ def bisect_causes(plan: NightPlan, night: NightFolder, bar: Progress) -> None:
     # A build that installs its program has left that of an old commit.
     if has_built and (failure := build(plan.build, Path(plan.steps[0].folder)).ending):
         bar.say(f"after the bisection, the plan's build {failure}; run it again")
+
+
+def _prove_fixes(plan: NightPlan, night: NightFolder, bar: Progress, began_s: float) -> None:
+    """Give more runs to the causes whose guilty commit is known, and that may have been fixed.
+
+    The share of its entry is too short for a rare one. Half of the time is left for bisecting.
+    """
+    for number, step in enumerate(plan.steps):
+        causes = [
+            cause
+            for cause in causes_of_step(step.name, night.step(number))
+            if cause.state == "open" and cause.has_changed and not cause.problem
+            if (result := read_bisection(night.store, plan.name, cause).result) and result.commit
+        ]
+        end_s = began_s + max((_budget_s(plan, one, step) for one in causes), default=0) / 2
+        if step.scenarios and (left_s := end_s - time.monotonic()) > 0:
+            bar.say(f"{step.name}: trying whether its causes are fixed ({len(causes)})")
+            run_reproducers(plan, number, night, causes, FIXES, notice=bar.say, time_s=left_s)
+
+
+def _budget_s(plan: NightPlan, cause: KnownCause, step: Step) -> float:
+    if plan.bisect_s is not None:
+        return plan.bisect_s
+    return QUICK_BUDGET_S if _is_quick(cause, step) else BUDGET_S
 
 
 def _is_final(result: Bisection) -> bool:

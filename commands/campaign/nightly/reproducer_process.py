@@ -11,7 +11,8 @@ from typing import Final
 
 from commands.campaign.nightly.observer import Observer, reproducer_of
 from commands.campaign.nightly.processes import lead_session, restart_as_root, succeeds_in_process
-from commands.campaign.nightly.reproducers import RATE_HITS, Reproducers
+from commands.campaign.nightly.reproducers import Reproducers
+from commands.campaign.nightly.shrinking import SHRUNK_MAX
 from commands.campaign.project.extensions import register_named, registered_files, reload
 from commands.campaign.project.systems import load_system
 from commands.campaign.run.places import Say
@@ -21,7 +22,7 @@ from commands.campaign.search.runner import Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.known_names import known
 from harness.errors import HarnessError
-from harness.records.night_causes import KnownCause
+from harness.records.night_causes import FAILING, KnownCause
 from harness.records.night_folder import NightFolder
 from harness.records.night_memory import RATES, causes_of_step, memory_folder, observation_file
 from harness.records.night_plan import NightPlan, Step
@@ -32,6 +33,8 @@ REPRODUCERS_SHARE: Final = 1 / 3
 """The share of an entry's budget that its reproducers may take."""
 REPRODUCERS_MIN_S: Final = 10.0
 """They get this time even if the budget is shorter, because a run that is cut off is useless."""
+RUNS_IN_REAL_TIME: Final = 10
+"""A slow reproducer gets the time for so many runs, since fewer show neither a rate nor a fix."""
 
 
 def run_reproducers(
@@ -42,13 +45,17 @@ def run_reproducers(
     part: str,
     *,
     notice: Say,
+    time_s: float = 0.0,
 ) -> None:
-    """Try the reproducers of `causes`, as this `part` of the work of the entry `number`."""
+    """Try the reproducers of `causes`, as this `part` of the work of the entry `number`.
+
+    Without `time_s` they get their share of its budget.
+    """
     step, folder = plan.steps[number], night.step(number)
     # The memory's copy comes first: the user may shrink the other, which changes its rate.
     places = [memory_folder(night.store, plan.name) / "runs", night.store]
-    least_s = max(REPRODUCERS_MIN_S, RATE_HITS * _longest_run_s(causes, places))
-    share_s = max(REPRODUCERS_SHARE * step.budget_s, least_s)
+    least_s = max(REPRODUCERS_MIN_S, RUNS_IN_REAL_TIME * _one_run_each_s(causes, places))
+    share_s = time_s or max(REPRODUCERS_SHARE * step.budget_s, least_s)
     call = partial(
         try_reproducers,
         step,
@@ -63,15 +70,14 @@ def run_reproducers(
         notice(f"{step.name}: its reproducers did not end; see {folder / REPRODUCERS_LOG}")
 
 
-def _longest_run_s(causes: Sequence[KnownCause], places: Sequence[Path]) -> float:
-    """Return how long the slowest reproducer in real time took. One run gives no rate."""
-    longest_s = 0.0
-    for cause in causes:
+def _one_run_each_s(causes: Sequence[KnownCause], places: Sequence[Path]) -> float:
+    """Return how long the reproducers in real time took, of the first causes that fail a night."""
+    total_s = 0.0
+    for cause in [one for one in causes if one.state in FAILING][:SHRUNK_MAX]:
         with suppress(HarnessError, OSError):  # its own process says what is wrong with it
             results = reproducer_of(cause, places).read_results()
-            if results.world != "sim":
-                longest_s = max(longest_s, results.duration_ns / 1e9)
-    return longest_s
+            total_s += results.duration_ns / 1e9 if results.world != "sim" else 0.0
+    return total_s
 
 
 def try_reproducers(

@@ -285,6 +285,15 @@ def test_only_abandoned_clones_are_removed(repository, tmp_path, monkeypatch):
         assert not abandoned.exists()
 
 
+@pytest.mark.parametrize(
+    ("hits", "misses", "is_measured"),
+    [(5, 0, True), (5, 1, False), (8, 9, True), (0, 60, True), (1, 60, False), (5, 60, True)],
+)
+def test_a_rate_is_measured_until_it_is_sure_enough_to_save_runs(hits, misses, is_measured):
+    """After one hit in 60 runs, each good commit would need hundreds."""
+    assert rules.is_rate_measured(Runs(hits=hits, clean=misses)) == is_measured
+
+
 def test_one_failure_in_one_run_is_no_rate_of_one():
     """The chance of a miss is the integral of 2p(1-p)^n."""
     assert chance_of_missing(1, 1, 4) == pytest.approx(2 / (5 * 6))

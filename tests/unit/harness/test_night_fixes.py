@@ -1,0 +1,44 @@
+"""A night gives further runs to the causes that may have been fixed."""
+
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from commands.campaign.nightly import bisecting
+from harness.records.bisection import Bisection
+from harness.records.night_bisections import KeptBisection
+from harness.records.night_plan import NightPlan, Step
+from harness.scenario import Scenario
+
+
+@pytest.mark.parametrize(
+    ("changes", "commit", "bisect_s", "is_tried"),
+    [
+        ({}, "guilty", 100.0, True),
+        ({}, "guilty", 0.0, False),
+        ({}, None, 100.0, False),
+        ({"has_changed": False}, "guilty", 100.0, False),
+        ({"state": "fixed"}, "guilty", 100.0, False),
+        ({"problem": "10 runs proved nothing"}, "guilty", 100.0, False),
+    ],
+)
+def test_an_open_cause_with_a_commit_gets_half_of_the_time_once_the_program_has_changed(
+    monkeypatch, changes, commit, bisect_s, is_tried
+):
+    """A cause that was seen tonight has not changed."""
+    cause = SimpleNamespace(**{"state": "open", "has_changed": True, "problem": "", **changes})
+    kept, times_s = KeptBisection(result=Bisection(commit=commit)), []
+    monkeypatch.setattr(bisecting, "causes_of_step", lambda *_: [cause])
+    monkeypatch.setattr(bisecting, "read_bisection", lambda *_: kept)
+    monkeypatch.setattr(
+        bisecting, "run_reproducers", lambda *_, time_s, **__: times_s.append(time_s)
+    )
+    entry = {"kind": "run", "budget_s": 1, "expect": "valid", "keep_going": True, "fresh": True}
+    step = Step(name="e", scenarios=(Scenario(workload="set"),), **entry)
+    plan = NightPlan(name="n", text="", steps=(step,), bisect_s=bisect_s)
+    night, bar = SimpleNamespace(store=None, step=str), SimpleNamespace(say=str)
+
+    bisecting._prove_fixes(plan, night, bar, time.monotonic())
+
+    assert [0 < one <= 50 for one in times_s] == [True] * is_tried
