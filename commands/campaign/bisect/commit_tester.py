@@ -113,6 +113,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
 
     def _make_runs(self, key: str, request: Question, log: Path) -> None:
         """Add them to `made`, also if they are cut off."""
+        self._answer.write_bytes(b"")  # even an early Ctrl-C must not find that of another commit
         try:
             exit_code = self._ask(self.work, request, log)
         finally:
@@ -129,7 +130,6 @@ class CommitTester(msgspec.Struct, kw_only=True):
 
     def _ask(self, work: Callable[[str], None], request: Question, log: Path) -> int:
         """Do `work` in a new process, which may write an `_answer`; return its exit code."""
-        self._answer.write_bytes(b"")
         file = self._answer.with_name("request.json")
         file.write_bytes(msgspec.json.encode(request))
         code = f"from {work.__module__} import {work.__name__} as work; work({str(file)!r})"
@@ -192,6 +192,7 @@ class SystemTester(CommitTester, kw_only=True):
     def _kept_today(self, log: Path) -> list[str]:
         """A commit's own system may load only after its build, or never."""
         request = msgspec.structs.replace(self.request, root=str(self.original))
+        self._answer.write_bytes(b"")
         self._ask(list_kept_variables, request, log)
         return msgspec.json.decode(self._answer.read_bytes() or b"[]", type=list[str])
 
