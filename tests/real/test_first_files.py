@@ -35,7 +35,11 @@ elif os.path.exists("log"):
             sys.exit(f"error: cannot load {name}")
 log = open("log", "a+")
 log.seek(0)
-values = dict(line.split() for line in log)
+# A power loss may tear the last record, or leave zeros in its place.
+*records, torn = log.read().split(chr(10))
+if torn:
+    log.truncate(sum(len(record) + 1 for record in records))
+values = dict(record.split() for record in records)
 server = socket.create_server(("", 7000))
 while True:
     with server.accept()[0] as connection:

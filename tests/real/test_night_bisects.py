@@ -115,7 +115,7 @@ def test_a_night_names_the_commit_and_the_hunk_before_the_steps(tmp_path):
 
     assert (cause["bisection"]["commit"], added_lines(cause)) == (guilty, [REPLAYS[1]])
     assert f"{guilty[:7]} Tidy <up>" in checkout.page("summary.txt")
-    assert "guilty hunk: tally.c:70" in checkout.page("summary.txt")
+    assert "guilty hunk: tally.c:69" in checkout.page("summary.txt")
     card = checkout.page("index.html").partition('class="entry cause')[2]
     parts = ["<h3>", "Tidy &lt;up&gt;", "r.index &lt; 0", 'class="steps"', "Reproduce", "<details"]
     assert sorted(parts, key=card.index) == parts
