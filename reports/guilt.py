@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final
 
+from harness.history.shown import printable
 from harness.records.bisection import Bisection, Cure, TestedCommit
 from harness.records.changes import Hunk
 from reports.wording import counted
@@ -56,20 +56,27 @@ def cure_sentence(cure: Cure) -> str:
         left = len(cure.hunks) or cure.hunks_in_commit
         return f"The search for the hunk has not ended; {counted(left, 'hunk')} to go."
     these = "this hunk" if len(cure.hunks) == 1 else f"these {len(cure.hunks)} hunks"
-    rate, clean = cure.before.rate, cure.reverted.clean
-    sentence = (
-        f"The commit fails in {rate.failed} of {counted(rate.runs, 'run')}; "
-        f"with {these} reverted, in 0 of {clean}."
-    )
-    if cure.reverted.at_neighbours:
-        sentence += " That code lacks the crash point, so it was crashed at those nearby."
-    return sentence
+    before, reverted = cure.before, cure.reverted
+    rate = f"{before.hits} of {counted(before.hits + before.clean, 'run')}"
+    sentences = [f"The commit fails in {rate}; with {these} reverted, in 0 of {reverted.clean}."]
+    if reverted.with_other_causes:
+        sentences.append(f"Of these, {reverted.with_other_causes} still failed for another cause.")
+    if reverted.at_neighbours:
+        sentences.append("That code lacks the crash point, so it was crashed at those nearby.")
+    if wasted := before.wasted + reverted.wasted:
+        sentences.append(f"Not counted: {counted(wasted, 'run')} that proved nothing.")
+    return " ".join(sentences)
 
 
-def cure_lines(cure: Cure) -> list[str]:
-    """Return the guilty hunks and their proof, for a summary."""
-    hunks: Sequence[Hunk] = cure.hunks if cure.end == "found" else ()
-    return [*(f"guilty hunk: {hunk_phrase(hunk)}" for hunk in hunks), cure_sentence(cure)]
+def cure_lines(cure: Cure, *, with_code: bool = False) -> list[str]:
+    """Return the guilty hunks and their proof, for a summary or the terminal."""
+    lines = []
+    for hunk in cure.hunks if cure.end == "found" else ():
+        lines.append(f"guilty hunk: {hunk_phrase(hunk)}")
+        if with_code:
+            lines += [f"  {line.sign} {line.text}" for line in hunk.lines]
+            lines += [f"  and {hunk.more_lines:,} more lines"] if hunk.more_lines else []
+    return [*map(printable, lines), cure_sentence(cure)]
 
 
 def runs_phrase(tested: TestedCommit) -> str:
@@ -78,6 +85,8 @@ def runs_phrase(tested: TestedCommit) -> str:
     parts = [f"shown by {runs.hits} of {runs.total} runs"] if runs.total else []
     if runs.at_neighbours:
         parts.append(f"{runs.at_neighbours} lacked the crash point, and passed at those nearby")
+    if runs.with_other_causes:
+        parts.append(f"{runs.with_other_causes} had only the other causes of the failure")
     if runs.with_fewer_faults:
         parts.append(f"{runs.with_fewer_faults} missed a fault or crash point")
     if runs.without_rule:

@@ -181,7 +181,7 @@ def cause_rows(plan: NightPlan, night: NightFolder, *, is_portable: bool) -> lis
         if cause.example.run and not row.is_history:
             # Of a run that is gone or damaged, the row shows what the memory has.
             with suppress(HarnessError, OSError):
-                row = _with_reproducer(row, cause, night.store, _build_from_here(plan))
+                row = _with_reproducer(row, cause, night.store, _build_from_here(plan), kept.good)
         worded = portable_command if is_portable else as_called
         row = replace(row, commands={name: worded(one) for name, one in row.commands.items()})
         if row.report and not is_portable:
@@ -346,7 +346,9 @@ def _clean_runs(cause: KnownCause) -> str:
     return f"It has had {' and '.join(parts)}{either}."
 
 
-def _with_reproducer(row: CauseRow, cause: KnownCause, store: Path, build: str) -> CauseRow:
+def _with_reproducer(
+    row: CauseRow, cause: KnownCause, store: Path, build: str, good: str
+) -> CauseRow:
     run = RunFolder(store / row.run)
     changes = read_explanation(run.path).changes
     if changes and changes.since == row.good_commit:
@@ -377,7 +379,7 @@ def _with_reproducer(row: CauseRow, cause: KnownCause, store: Path, build: str) 
         last_report=in_store(last.report) if last.path != run.path else "",
         shrunk=in_store(shrunk.path / "shrink.html", shrunk.report) if shrunk else "",
         test=in_store(shrunk.path / TEST_FILE) if shrunk else "",
-        commands=_commands(cause, shrunk or run, build, is_shrunk=shrunk is not None),
+        commands=_commands(cause, shrunk or run, build, good, is_shrunk=shrunk is not None),
     )
 
 
@@ -387,7 +389,10 @@ def _build_from_here(plan: NightPlan) -> str:
     return f"cd {shlex.quote(way)} && {plan.build}" if plan.build and way != "." else plan.build
 
 
-def _commands(cause: KnownCause, run: RunFolder, build: str, *, is_shrunk: bool) -> dict[str, str]:
+def _commands(
+    cause: KnownCause, run: RunFolder, build: str, good: str, *, is_shrunk: bool
+) -> dict[str, str]:
+    """After a rebase or a reset, the `good` commit of a bisection is not that of `cause`."""
     results = run.read_results()
     signatures = signatures_of(results)
     if cause.signature not in signatures or not shrink_command(results):
@@ -404,7 +409,7 @@ def _commands(cause: KnownCause, run: RunFolder, build: str, *, is_shrunk: bool)
         commands["debug"] = ["replay", *which, "--debug"]
     is_ours = not results.system and IN_CHECKOUT  # its commits are those of the checkout
     if cause.state in FAILING and cause.last_seen.commit.id and (project or is_ours):
-        good, bad = cause.good_commit[:12] or "REV", cause.last_seen.commit.id[:12]
+        good, bad = (good or cause.good_commit)[:12] or "REV", cause.last_seen.commit.id[:12]
         commands["bisect"] = ["bisect", *which, "--good", good, "--bad", bad]
         if project and (build or project.executable):  # scripts alone need no build
             commands["bisect"] += ["--build", build or "COMMAND"]

@@ -18,7 +18,7 @@ from commands.cli.parameter_types import DURATION
 from harness.errors import UserMistake
 
 if TYPE_CHECKING:
-    from harness.records.bisection import Bisection, Cure
+    from harness.records.bisection import Bisection
 
 _CANDIDATES_SHOWN: Final = 10
 _HEADLINES: Final = {
@@ -111,7 +111,7 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
 
 
 def _lines(result: Bisection, headlines: dict[str, str]) -> list[str]:
-    from reports.guilt import runs_phrase
+    from reports.guilt import cure_lines, runs_phrase
 
     lines = [f"  {step.mark:4} {step.commit[:12]}  {runs_phrase(step)}" for step in result.tested]
     lines.append(headlines[result.end])
@@ -128,16 +128,4 @@ def _lines(result: Bisection, headlines: dict[str, str]) -> list[str]:
         )
     elif candidates:
         lines.append("  not sure: no commit was shown to be good, so it may be older")
-    return [*lines, *(_hunk_lines(result.cure) if result.cure else ())]
-
-
-def _hunk_lines(cure: Cure) -> list[str]:
-    from harness.history.shown import printable
-    from reports.guilt import cure_sentence, hunk_phrase
-
-    lines = []
-    for hunk in cure.hunks if cure.end == "found" else ():
-        lines.append(f"guilty hunk: {hunk_phrase(hunk)}")
-        lines += [f"  {line.sign} {line.text}" for line in hunk.lines]
-        lines += [f"  and {hunk.more_lines:,} more lines"] if hunk.more_lines else []
-    return [*map(printable, lines), cure_sentence(cure)]
+    return [*lines, *(cure_lines(result.cure, with_code=True) if result.cure else ())]

@@ -23,6 +23,8 @@ class Runs(msgspec.Struct, kw_only=True):
     clean: int = 0
     at_neighbours: int = 0
     """So many of the clean ones lacked a crash point of the failure, and passed at those nearby."""
+    with_other_causes: int = 0
+    """So many of the clean ones failed only for other causes that the reproducer has too."""
     with_fewer_faults: int = 0
     """They passed, but lacked a fault or a crash point of the failure."""
     without_rule: int = 0

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any, Final, Literal
 
 from cluster.telling_line import without_particulars
+from harness.checkers.finding import Finding
 from harness.checkers.run.assertions import Assertions
 from harness.checkers.run.crash_facts import has_struck_alike, struck_kinds
 from harness.checkers.signature import Cause
@@ -53,6 +54,19 @@ def missing_evidence(
         return None if has_struck_alike(passed.facts, failed.facts) else NO_FAULTS
     kinds = struck_kinds(failed.facts)
     return NO_FAULTS if kinds and kinds.isdisjoint(struck_kinds(passed.facts)) else None
+
+
+def has_decided(cause: Cause, failed: RunResult, invalid: RunResult) -> bool:
+    """Return whether a run that is `invalid` for other causes was checked for `cause` to the end.
+
+    Invalid outranks unknown, so the verdict of that run does not tell.
+    """
+    checker = invalid.checkers.get(cause.checker)
+    if checker is None or checker.valid == "unknown":
+        return False
+    if failed.is_read_back and not invalid.is_read_back:
+        return False
+    return not any(Finding.of(found).unchecked for found in checker.evidence)
 
 
 def _was_evaluated(

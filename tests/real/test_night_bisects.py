@@ -84,6 +84,7 @@ class Checkout:
         return subprocess.Popen(
             [*COMMAND, "nightly", "plan.toml", "--quiet", "--store", self.store],
             cwd=self.folder,
+            # Tests that run in the background of a shell would pass on that Ctrl-C is ignored.
             preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # noqa: PLW1509
         )
 
@@ -194,6 +195,22 @@ def test_a_crash_point_that_only_the_bug_has_neither_blocks_nor_fakes_a_fix(tmp_
         {"open"},
         {"fixed"},
     )
+
+
+@pytest.mark.long("variants")
+def test_hunks_that_a_broken_build_has_hidden_are_named_in_the_next_night(tmp_path):
+    """Only the commits without some hunks fail to build, and only in one night."""
+    checkout, outage = Checkout(tmp_path, IN_CHECKPOINT), tmp_path / "outage"
+    build = f"! (test -e {outage} && git log -1 --format=%s | grep without) && {BUILD}"
+    checkout.night(build=build)
+    checkout.commit("Guilty", REPLAYS, HARMLESS[0])
+    outage.touch()
+    [first] = checkout.night(build=build)
+    outage.unlink()
+
+    [second] = checkout.night(build=build)
+
+    assert (first["bisection"]["cure"]["end"], added_lines(second)) == ("none", [REPLAYS[1]])
 
 
 def with_a_build_that_waits(tmp_path):

@@ -42,7 +42,7 @@ from commands.campaign.systems.simulation import simulate_system
 from harness.errors import HarnessError, RunStuck
 from harness.records.bisection import Runs
 from harness.records.failure_cause import Cause, causes_of, fails_for
-from harness.records.fix_evidence import UNPROVEN, Lack, missing_evidence
+from harness.records.fix_evidence import UNPROVEN, Lack, has_decided, missing_evidence
 from harness.records.project import Project
 from harness.run_result import RunResult
 from harness.scenario import Scenario
@@ -166,7 +166,10 @@ def count_seed(runs: Runs, seed: Seed, request: Question, failed: RunResult) -> 
     elif shown and {*shown} <= beside and not seed.is_neighbour:
         # These have not hidden it in the failure either. A neighbour has kept the others untried.
         is_exact = bool(finished.scenario.faults)
-        runs.add(missing_evidence(cause, failed, results, has_exact_faults=is_exact))
+        lack = missing_evidence(cause, failed, results, has_exact_faults=is_exact)
+        lack = lack if has_decided(cause, failed, results) else UNPROVEN
+        runs.add(lack)
+        runs.with_other_causes += lack is None
     else:
         runs.masked += 1
         runs.similar = similar_cause(cause, runs.other_causes, [*request.distinct, *beside])

@@ -17,7 +17,7 @@ from commands.campaign.nightly.bisecting import bisect_causes
 from commands.campaign.nightly.causes import study_causes, try_known_causes
 from commands.campaign.nightly.entry import LOG_FILE, EntryOutput
 from commands.campaign.nightly.entry_budget import run_within_budget
-from commands.campaign.nightly.project import Build, inputs_of
+from commands.campaign.nightly.project import BUILD_LOG, Build, inputs_of
 from commands.campaign.nightly.pruning import prune
 from commands.campaign.nightly.skipping import skipped
 from commands.campaign.nightly.webhook import post_summary
@@ -56,13 +56,13 @@ def run_night(
         output.progress("nightly", len(plan.steps)) as bar,
     ):
         if plan.build:
-            (night.path / "build.txt").write_text(built.output, encoding="utf-8")
+            (night.path / BUILD_LOG).write_text(built.output, encoding="utf-8")
         if built.failure:
             _fail_entries(plan, night, journal, built)
         try:
             _run_entries(plan, night, journal, bar, store=store, scheduler=scheduler, output=output)
             if not built.failure:
-                bisect_causes(plan, night, bar)
+                bisect_causes(plan, night, bar, output.notice)
         except KeyboardInterrupt:  # a CI job that is cancelled keeps only the memory
             save_memory(store, plan.name, has_ended=False)
             write_pages(plan, night)

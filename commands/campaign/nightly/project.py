@@ -25,6 +25,7 @@ from harness.manual import HOME, IN_CHECKOUT
 from harness.records.night_evidence import digest
 from harness.records.night_plan import NightPlan, Step
 
+BUILD_LOG: Final = "build.txt"
 BUILD_MAX_S: Final = 2 * 3600
 _LINES_SHOWN: Final = 15
 

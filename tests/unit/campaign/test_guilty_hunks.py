@@ -10,8 +10,8 @@ from commands.campaign.bisect.reverts import Reverts
 from commands.campaign.reference.wrong_step import Visit, last_visit
 from commands.campaign.run.cutting_off import OutOfTime
 from harness.records import bisection
-from harness.records.bisection import Runs
-from harness.records.changes import hunk_between, lines_today
+from harness.records.bisection import Cure, Runs
+from harness.records.changes import Hunk, hunk_between, lines_today
 from reports.guilt import cure_sentence
 
 EDITS = tuple(Edit("f", range(at, at + 1), range(at, at + 1)) for at in range(0, 120, 10))
@@ -142,6 +142,22 @@ def test_the_claim_has_the_runs_that_were_made(repository, tests, words):
     assert cure_sentence(cure) == words
     named = [one.place for one in bisection.Bisection(cure=cure).guilty_hunks]
     assert named == (["café x.py:6"] if tests == 99 else [])
+
+
+def test_the_claim_counts_the_runs_that_it_leaves_out():
+    """It also says how many clean runs have failed for something else."""
+    before, reverted = (
+        Runs(hits=5, clean=9, masked=2),
+        Runs(clean=7, with_other_causes=3, unknown=1),
+    )
+    hunk = Hunk(file="a.py", function="", commit="", lines=(), more_lines=0, is_executed=True)
+
+    sentence = cure_sentence(Cure(end="found", hunks=[hunk], before=before, reverted=reverted))
+
+    assert sentence == (
+        "The commit fails in 5 of 14 runs; with this hunk reverted, in 0 of 7. "
+        "Of these, 3 still failed for another cause. Not counted: 3 runs that proved nothing."
+    )
 
 
 @pytest.mark.parametrize(

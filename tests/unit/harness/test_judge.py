@@ -99,6 +99,32 @@ def test_a_bisection_counts_a_run_as_clean_only_if_the_judge_does(outcome):
     assert (runs.total, runs.clean, runs.hits) == (1, outcome == "passed", outcome == "failed")
 
 
+@pytest.mark.parametrize(
+    ("own", "is_read_back", "is_clean"),
+    [
+        ({"valid": True}, True, True),
+        ({"valid": True}, False, False),
+        ({"valid": UNKNOWN, "evidence": [{"what": "time limit"}]}, True, False),
+        (None, True, False),
+    ],
+)
+def test_a_run_with_only_the_other_cause_is_clean_if_the_checker_has_decided(
+    own, is_read_back, is_clean
+):
+    """Its verdict is invalid in any case."""
+    exited = {"valid": False, "evidence": [{"checker": "errors", "invariant": "exit"}]}
+    both = results("failed")
+    both = results("failed", checkers={**both.checkers, "errors": exited})
+    checkers = {"errors": exited, **({"set": own} if own else {})}
+    runs, found = Runs(), results("failed", checkers=checkers, is_read_back=is_read_back)
+    finished = Finished(scenario=SCENARIO, results=found, history=[], trace=[], draws={})
+
+    seed = try_seed(lambda _: finished, BUG, both, SCENARIO)
+    count_seed(runs, seed, Question(run="", cause=BUG, root=""), both)
+
+    assert (runs.total, runs.clean, runs.with_other_causes) == (1, is_clean, is_clean)
+
+
 @pytest.mark.parametrize(("then", "lack"), [([], MAY_BE_HIDDEN), ([OTHER], None)])
 def test_a_pass_with_an_accepted_cause_is_evidence_only_if_that_did_not_hide_the_bug(then, lack):
     """A node that cannot start shows no wrong data."""

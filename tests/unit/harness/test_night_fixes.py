@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from commands.campaign.nightly import bisecting
+from commands.campaign.nightly import proving_fixes
 from harness.records.bisection import Bisection
 from harness.records.night_bisections import KeptBisection
 from harness.records.night_plan import NightPlan, Step
@@ -29,16 +29,16 @@ def test_an_open_cause_with_a_commit_gets_half_of_the_time_once_the_program_has_
     """A cause that was seen tonight has not changed."""
     cause = SimpleNamespace(**{"state": "open", "has_changed": True, "problem": "", **changes})
     kept, times_s = KeptBisection(result=Bisection(commit=commit)), []
-    monkeypatch.setattr(bisecting, "causes_of_step", lambda *_: [cause])
-    monkeypatch.setattr(bisecting, "read_bisection", lambda *_: kept)
+    monkeypatch.setattr(proving_fixes, "causes_of_step", lambda *_: [cause])
+    monkeypatch.setattr(proving_fixes, "read_bisection", lambda *_: kept)
     monkeypatch.setattr(
-        bisecting, "run_reproducers", lambda *_, time_s, **__: times_s.append(time_s)
+        proving_fixes, "run_reproducers", lambda *_, time_s, **__: times_s.append(time_s)
     )
     entry = {"kind": "run", "budget_s": 1, "expect": "valid", "keep_going": True, "fresh": True}
     step = Step(name="e", scenarios=(Scenario(workload="set"),), **entry)
     plan = NightPlan(name="n", text="", steps=(step,), bisect_s=bisect_s)
     night, bar = SimpleNamespace(store=None, step=str), SimpleNamespace(say=str)
 
-    bisecting._prove_fixes(plan, night, bar, time.monotonic())
+    proving_fixes.prove_fixes(plan, night, bar, time.monotonic())
 
     assert [0 < one <= 50 for one in times_s] == [True] * is_tried

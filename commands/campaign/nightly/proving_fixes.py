@@ -1,0 +1,31 @@
+"""After its entries, a night gives more runs to the causes that may have been fixed."""
+
+from __future__ import annotations
+
+import time
+
+from commands.campaign.nightly.bisection_start import budget_s
+from commands.campaign.nightly.reproducer_process import run_reproducers
+from commands.campaign.run.progress import Progress
+from harness.records.night_bisections import read_bisection
+from harness.records.night_folder import NightFolder
+from harness.records.night_memory import FIXES, causes_of_step
+from harness.records.night_plan import NightPlan
+
+
+def prove_fixes(plan: NightPlan, night: NightFolder, bar: Progress, began_s: float) -> None:
+    """Give more runs to the causes whose guilty commit is known, and that may have been fixed.
+
+    The share of its entry is too short for a rare one. Half of the time is left for bisecting.
+    """
+    for number, step in enumerate(plan.steps):
+        causes = [
+            cause
+            for cause in causes_of_step(step.name, night.step(number))
+            if cause.state == "open" and cause.has_changed and not cause.problem
+            if (result := read_bisection(night.store, plan.name, cause).result) and result.commit
+        ]
+        end_s = began_s + max((budget_s(plan, one, step) for one in causes), default=0) / 2
+        if step.scenarios and (left_s := end_s - time.monotonic()) > 0:
+            bar.say(f"{step.name}: trying whether its causes are fixed ({len(causes)})")
+            run_reproducers(plan, number, night, causes, FIXES, notice=bar.say, time_s=left_s)
