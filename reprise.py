@@ -25,6 +25,8 @@ docs/python.md has examples. A name is loaded at its first use.
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from reprise_names import PACKAGES, guard_names, require_own
+
 _PLACES = {
     "Etcd": "cluster.systems.etcd",
     "EtcdClient": "cluster.systems.etcd:Client",
@@ -121,8 +123,9 @@ _PLACES = {
 """Name -> its module, with the name that it has there if that is another."""
 
 # A folder that joins the path later may hold packages of the same names.
-for _package in ("cluster", "commands", "harness", "nemesis", "reports", "workloads"):
+for _package in PACKAGES:
     import_module(_package)
+guard_names()
 
 if TYPE_CHECKING:
     from commands.public_api import *  # noqa: F403 - its `__all__` says what
@@ -133,7 +136,11 @@ else:
         if name not in _PLACES:
             raise AttributeError(f"module 'reprise' has no attribute {name!r}")
         module, _, own_name = _PLACES[name].partition(":")
-        value = globals()[name] = getattr(import_module(module), own_name or name)
+        try:
+            value = globals()[name] = getattr(import_module(module), own_name or name)
+        except ModuleNotFoundError as error:
+            require_own(str(error.name).partition(".")[0])
+            raise
         return value
 
     def __dir__() -> list[str]:

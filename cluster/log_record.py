@@ -74,6 +74,11 @@ def read_record(line: str) -> LogRecord:
     return LogRecord(level, _message(fields) or rest)
 
 
+def is_structured(line: str) -> bool:
+    """Return whether `line` is JSON or logfmt with a message."""
+    return bool(_message(_fields(line)))
+
+
 def _prefix(text: str, *, is_first: bool) -> re.Match[str] | None:
     patterns = _PREFIXES if is_first else [*_PREFIXES, _CONTEXT]
     return next(filter(None, (pattern.match(text) for pattern in patterns)), None)

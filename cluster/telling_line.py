@@ -181,6 +181,11 @@ def is_routine(line: str) -> bool:
     return _line(line).weight <= _Weight.ROUTINE and not _TROUBLE.search(line)
 
 
+def tells_of_trouble(text: str) -> bool:
+    """Return whether `text` has a word such as "failed" or "corrupt"."""
+    return bool(_TROUBLE.search(text))
+
+
 def is_crash(line: str) -> bool:
     """Return whether a telling line has the form in which a runtime ends a program."""
     return _line(line).weight == _Weight.CRASH or bool(_UNCAUGHT.match(line))
@@ -340,19 +345,26 @@ def signed_message(line: str, nodes: Collection[str] = ()) -> str:
     return _steady(line, nodes, keeps_tokens=False)
 
 
-def _steady(line: str, nodes: Collection[str], *, keeps_tokens: bool) -> str:
+def whole_message(line: str, nodes: Collection[str] = ()) -> str:
+    """Return `signed_message` with the middle that this leaves out of a long line."""
+    return _steady(line, nodes, keeps_tokens=False, most=_LINE_MAX)
+
+
+def _steady(
+    line: str, nodes: Collection[str], *, keeps_tokens: bool, most: int = MESSAGE_MAX
+) -> str:
     names = "|".join(map(re.escape, sorted(filter(None, nodes), key=len, reverse=True)))
     line = plain_text(line[:_LINE_MAX]).strip()
     # One prefix may hide another, as when a wrapper logs the line of its child.
     for _ in range(_ROUNDS_MAX):
         message = read_record(line).message or line
-        before, line = line, _generalised(message, names, keeps_tokens=keeps_tokens)
+        before, line = line, _generalised(message, names, most, keeps_tokens=keeps_tokens)
         if line == before:
             break
     return line
 
 
-def _generalised(message: str, names: str, *, keeps_tokens: bool) -> str:
+def _generalised(message: str, names: str, most: int, *, keeps_tokens: bool) -> str:
     for pattern, replacement in _PARTICULARS:
         message = pattern.sub(replacement, message)
     if not keeps_tokens:
@@ -362,10 +374,10 @@ def _generalised(message: str, names: str, *, keeps_tokens: bool) -> str:
     message = _WORD_WITH_DIGIT.sub(_without_digits, " ".join(message.split()))
     # How many elements a list has is a number too.
     message = _REPEATED.sub(r"\1", _NUMBERS.sub("N", message))
-    if len(message) <= MESSAGE_MAX:
+    if len(message) <= most:
         return message
     # A chain of errors ends with its root.
-    half = (MESSAGE_MAX - len(" ... ")) // 2
+    half = (most - len(" ... ")) // 2
     return f"{message[:half]} ... {message[-half:]}"
 
 

@@ -60,6 +60,8 @@ class RunResult(_Judged, upgrades=RESULT_UPGRADES):
     """The versions of the code and of what it ran on."""
     code_version: str = ""
     """The first of these. It has no key of its own."""
+    release: str = ""
+    """The number of Reprise with its commit, if that was known; empty in 0.1.0."""
     notes: list[list[Any]] = []
     fingerprint: str = ""
     """A hash of everything that happened in a simulated run; empty for a real one."""

@@ -4,7 +4,7 @@ The module imports nothing, so that reading the version costs nothing. pyproject
 one (tests/test_tidy.py).
 """
 
-VERSION = "0.1.0"
+VERSION = "0.2.0"
 
 FORMAT = 1
 """The format of stored runs and nights. A folder without a number has format 1."""

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from cluster.trace import Event
 from harness.records.explanation import CodePlaces, Frame
 
+CALLED_IN: Final = ", called "
 CALLS_SHOWN: Final = 2
 """The innermost function often only sets a field, and its caller has decided."""
 
@@ -29,4 +30,4 @@ def frames_of_events(
 
 def place_phrase(frames: Sequence[Frame]) -> str:
     """Return the innermost calls in one line, ``""`` if there are none."""
-    return ", called ".join(frame.words for frame in frames[:CALLS_SHOWN])
+    return CALLED_IN.join(frame.words for frame in frames[:CALLS_SHOWN])

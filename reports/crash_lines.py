@@ -35,11 +35,14 @@ def first_card(run: RunFolder, results: RunResult) -> Card | None:
     return next(iter(cards(firsts[:1], read_run(run).context)), None)
 
 
-def crash_of_story(run: RunFolder, card: Card) -> list[str]:
-    """Return the place of one crash of the story. Those of other nodes would lead away from it."""
+def crash_of_story(run: RunFolder, card: Card) -> tuple[list[str], str]:
+    """Return the place of one crash of the story, and the options of ``replay`` that stop at it.
+
+    The crashes of other nodes would lead away from it.
+    """
     crashes = [line for line in card.lines if line.stack]
     nearest = [line for line in card.lines if line.is_nearest_fault] or crashes[-1:]
-    return crash_lines(run, [line.at_us for line in nearest])
+    return _places(run, [line.at_us for line in nearest])
 
 
 def main_crash_lines(run: RunFolder) -> list[str]:
@@ -48,14 +51,21 @@ def main_crash_lines(run: RunFolder) -> list[str]:
         return []
     results = run.read_results()
     card = first_card(run, results) if results.valid is False else None
-    return (crash_of_story(run, card) if card else []) or lines
+    return (_with_command(run, *crash_of_story(run, card)) if card else []) or lines
 
 
 def crash_lines(run: RunFolder, only_at_us: Collection[int] | None = None) -> list[str]:
-    """Return the places of some armed crashes, and the command that stops at the last of them.
+    """Return the places of some armed crashes, and the command that stops at the last of them."""
+    return _with_command(run, *_places(run, only_at_us))
 
-    Those in the user's own code are preferred, and then the latest.
-    """
+
+def _with_command(run: RunFolder, lines: list[str], options: str) -> list[str]:
+    command = f"  debug:     {CALLED} replay {shlex.quote(str(run.path))} {options}"
+    return [*lines, command] if options else lines
+
+
+def _places(run: RunFolder, only_at_us: Collection[int] | None) -> tuple[list[str], str]:
+    """Those in the user's own code are preferred, and then the latest."""
     stacks = sorted(read_explanation(run.path).stacks, key=_is_in_own_code)
     if only_at_us is not None:
         stacks = [one for one in stacks if one.time_ns // 1000 in only_at_us]
@@ -63,10 +73,9 @@ def crash_lines(run: RunFolder, only_at_us: Collection[int] | None = None) -> li
     lines = [f"  crashed:   {place}" for place in reversed(places[:PLACES_MAX])]
     if more := len(places[PLACES_MAX:]):
         lines.append(f"             and {counted(more, 'more place')} in {EXPLANATION_FILE}")
-    if stacks and stacks[-1].frames:
-        options = f"{until_option(stacks[-1].time_ns)} --debug {stacks[-1].node}"
-        lines.append(f"  debug:     {CALLED} replay {shlex.quote(str(run.path))} {options}")
-    return lines
+    if not (stacks and stacks[-1].frames):
+        return lines, ""
+    return lines, f"{until_option(stacks[-1].time_ns)} --debug {stacks[-1].node}"
 
 
 def _is_in_own_code(stack: CrashStack) -> bool:

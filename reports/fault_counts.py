@@ -19,7 +19,7 @@ _NOUNS: Final = {
     "clean-stop": ("clean stop", ""),
     "kill-process": ("kill of one process", "kills of one process"),
     "pause": ("pause", ""),
-    "point-stall": ("stall", ""),
+    "point-stall": ("pause at a crash point", "pauses at crash points"),
     "store-error": ("failure of the store", "failures of the store"),
     "cut": ("partition", ""),
     "degrade": ("bad link", ""),

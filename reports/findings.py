@@ -22,6 +22,7 @@ from harness.checkers.run.circumstances import (
     steps_of_loss,
     where_it_showed,
 )
+from harness.checkers.run.struck_faults import CRASHES
 from harness.history.operation import NEMESIS
 from harness.records.explanation import Excerpt
 from harness.records.stuck_nodes import WAITS
@@ -49,6 +50,7 @@ from reports.finding_operations import (
     named_operations,
     shown_operations,
 )
+from reports.node_past import NodePast, past_of
 from reports.operation_context import (
     answer_to,
     applied_together,
@@ -75,6 +77,8 @@ FINDINGS_MAX: Final = 25
 """Maximum number of cards on a page; results.json has all findings."""
 
 _CYCLES: Final = 3
+_SIGNS_OF_ENDS: Final = {"stop": "stopped", "halt": "ended"}
+"""Pages give ``stopped`` the colour of a fault, and ``exited`` that of a violation."""
 
 _SHOWN_FIELDS: Final = frozenset(
     {
@@ -95,6 +99,8 @@ _SHOWN_FIELDS: Final = frozenset(
         "stays_down",
         "is_stuck",
         "advice",
+        "logged",
+        "former_message",
         "blocks_pass",
         "hides",
         "unchecked",
@@ -217,6 +223,7 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     unsynced: list[str] = []
     zeros: list[str] = []
     """The files of the nodes in the story that lost changes, and that got zeros for them."""
+    past: NodePast = NodePast()
 
 
 def cards(evidence: Sequence[Mapping[str, Any]], context: Context) -> list[Card]:
@@ -262,10 +269,9 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     if zeros:
         sentences.append(f"Before this, {zeros_phrase(zeros)}.")
     has_epochs = name_of(found.invariant) in _ABOUT_EPOCHS or not found.meaning
-    sentences += [f"{found.advice.capitalize()}."] if found.advice else []
-    if found.is_accepted:
-        sentences.append("This cause is accepted, so it does not fail the run.")
-    rows = [_differing(row) for row in found.get("rows", ())]
+    past = past_of(found, at_ns, context)
+    sentences += _what_to_do(found, past)
+    rows = [*map(_differing, found.get("rows", ()))]
     return Card(
         number=number,
         what=what,
@@ -295,7 +301,15 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         remarks=element.remarks,
         unsynced=files,
         zeros=zeros,
+        past=past,
     )
+
+
+def _what_to_do(found: Finding, past: NodePast) -> list[str]:
+    sentences = [f"{past.advice.capitalize()}."] if past.advice else []
+    if found.is_accepted:
+        sentences.append("This cause is accepted, so it does not fail the run.")
+    return sentences
 
 
 def _lost_files(
@@ -498,6 +512,8 @@ def _event_line(
     event: Event, text: str, found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]
 ) -> Line:
     index, sign = found.get("index"), str(type(event).__struct_config__.tag)
+    if isinstance(event, Stopped) and event.cause not in CRASHES:
+        sign = _SIGNS_OF_ENDS.get(event.cause, "exited")
     if found.get("checker") == "agreement" and isinstance(event, Applied):
         others = applied_together(event, trace) - 1
         text += f", in one batch with {counted(others, 'other')}" if others > 0 else ""

@@ -90,7 +90,7 @@ def runs_phrase(tested: TestedCommit) -> str:
     if runs.with_fewer_faults:
         parts.append(f"{runs.with_fewer_faults} missed a fault or crash point")
     if runs.without_rule:
-        parts.append(f"{runs.without_rule} did not evaluate the rule")
+        parts.append(f"{runs.without_rule} did not reach the check that had failed")
     if runs.masked:
         parts.append(f"{runs.masked} failed for another cause")
     if runs.similar and tested.mark == "skip":

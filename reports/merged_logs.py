@@ -53,11 +53,14 @@ def logged_lines(
     places: dict[str, Logged] = {}
     for log in logs:
         prefix = f"{log.node} logged: "
-        whats = [str(one.get("what")) for one in evidence]
-        lines = [what.removeprefix(prefix) for what in whats if what.startswith(prefix)]
+        whats = {
+            str(one.get("logged") or what.removeprefix(prefix)): what
+            for one in evidence
+            if (what := str(one.get("what"))).startswith(prefix)
+        }
         if log.times is not None:
-            found = log.find(lines).items()
-            places |= {named_finding(prefix + line): Logged(log, at) for line, at in found}
+            found = log.find([*whats]).items()
+            places |= {named_finding(whats[line]): Logged(log, at) for line, at in found}
     return places
 
 

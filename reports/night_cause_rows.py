@@ -60,6 +60,7 @@ from reports.guilt import cure_lines, without_commit
 from reports.key_steps import key_steps
 from reports.loading import read_run, write_report
 from reports.night_cards import CardFacts, first_of_cards
+from reports.own_words import explained
 from reports.verdicts import planted_bug, portable_command, shrink_command
 from reports.wording import counted, start_phrase
 
@@ -139,6 +140,11 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
         is_dirty = self.last_seen.commit.is_dirty
         return without_commit(self.bisection, self.good_commit, is_dirty=is_dirty)
 
+    @property
+    def explained(self) -> str:
+        """What a reader of `what` must know."""
+        return explained(self.what) if self.cause.checker == "registry" else ""
+
     @staticmethod
     def day(night: str) -> str:
         """Return the date of a night."""
@@ -216,7 +222,7 @@ def cause_lines(cause: CauseRow, others: Sequence[CauseRow] = ()) -> list[str]:
     lines += [cause.status] if cause.status else []
     lines += [f"last good commit: {cause.good_commit[:7]}"] if cause.good_commit else []
     if cause.state != "fixed":
-        lines += _commit_lines(cause)
+        lines += commit_lines(cause)
         lines += [f"it leads to: {consequence.words}" for consequence in cause.consequences]
         lines += [f"{name}: {command}" for name, command in cause.commands.items()]
         lines += [f"report: {cause.report}"] if cause.report else []
@@ -225,7 +231,7 @@ def cause_lines(cause: CauseRow, others: Sequence[CauseRow] = ()) -> list[str]:
     return [" ".join(line.splitlines()) for line in lines]
 
 
-def _commit_lines(cause: CauseRow) -> list[str]:
+def commit_lines(cause: CauseRow) -> list[str]:
     """Return the guilty change, or else the commits that may have it."""
     result = cause.bisection
     if result and result.commit:
@@ -262,9 +268,7 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
     is_seen = cause.last_seen.night == night
     lines = cause.example.accept_lines
     scenarios = step.scenarios if step else ()
-    file = (
-        "the file of --accept" if cause.example.world else "a file that its entry names as accept"
-    )
+    file = "a file that you give as --accept" if cause.example.world else "the plan's accept file"
     return CauseRow(
         id=digest([cause.entry, cause.signature]),
         cause=cause.example.cause,
@@ -293,7 +297,7 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
 
 def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]:
     if step is None:
-        return ["Its entry is no longer in the plan."]
+        return [f"“{cause.entry}” is no longer in the plan."]
     if cause.state == "fixed":
         changes = f" ({cause.changes})" if cause.changes else ""
         sentences = [f"The program has changed{changes}. {_clean_runs(cause)}"]
@@ -303,7 +307,7 @@ def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]
         return sentences
     sentences = []
     if step.expect == "invalid" and cause.state in FAILING:
-        sentences.append("Its entry expects a failure.")
+        sentences.append(f"The plan expects “{cause.entry}” to fail.")
     if cause.state == "new" and cause.first_seen.night != cause.last_seen.night:
         sentences.append("It was accepted, but has now shown in a way that no line covers.")
     if not is_seen and cause.has_changed:
@@ -332,13 +336,13 @@ def _clean_runs(cause: KnownCause) -> str:
         return "That needs a complete exploration with the same faults, and time for all losses."
     counts = []
     if cause.trusts_reproducer:
-        counts.append((cause.reproducer.clean, needed_of_reproducer(cause), "reproducer"))
+        counts.append((cause.reproducer.clean, needed_of_reproducer(cause), "its reproducer"))
     if of_search := needed_of_search(cause):
-        counts.append((cause.search.clean, of_search, "entry"))
+        counts.append((cause.search.clean, of_search, f"“{cause.entry}”"))
     if not counts:
-        return "No rate is known for the runs of its entry."
+        return f"No rate is known for the runs of “{cause.entry}”."
     parts = [
-        f"{counted(clean, 'clean run')} of its {whose} ({needed:,} needed)"
+        f"{counted(clean, 'clean run')} of {whose} ({needed:,} needed)"
         for clean, needed, whose in counts
         if clean >= needed or cause.state != "fixed"
     ]

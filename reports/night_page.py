@@ -24,6 +24,7 @@ from cluster.command_name import REPRISE, as_called
 from harness import code_version
 from harness.errors import UserMistake
 from harness.history.shown import printable
+from harness.own_release import release_words
 from harness.records.night_folder import NightFolder, nights_of
 from harness.records.night_plan import NightPlan
 from harness.records.night_progress import RunLine
@@ -51,7 +52,6 @@ from reports.wording import start_phrase
 
 __all__ = [
     "can_shrink",
-    "printed_summary",
     "render_junit",
     "render_night",
     "render_summary",
@@ -206,11 +206,6 @@ def _junit_causes(view: NightView) -> list[str]:
     return [f"<testsuite {head}>", *cases, "</testsuite>"]
 
 
-def printed_summary(plan: NightPlan, night: NightFolder) -> str:
-    """Return the summary for this terminal: its paths open from the current folder."""
-    return render_summary(view_of(plan, night, is_portable=False), night.index, is_portable=False)
-
-
 def view_of(plan: NightPlan, night: NightFolder, *, is_portable: bool = True) -> NightView:
     """Return the content of the pages; if it `is_portable`, for any copy of the store."""
     causes = cause_rows(plan, night, is_portable=is_portable)
@@ -220,35 +215,50 @@ def view_of(plan: NightPlan, night: NightFolder, *, is_portable: bool = True) ->
 
 def render_summary(view: NightView, index: Path, *, is_portable: bool = True) -> str:
     """Return the run as a few lines of text; if it `is_portable`, for any copy of its store."""
-    counts = ", ".join(f"{count} {grade}" for grade, count in view.counts.items())
-    lines = [f"{view.name}, started {start_phrase(view.started)}: {counts}"]
-    names = [" ".join(row.name.splitlines()) for row in view.rows]
-    width = max(map(len, names))
-    for name, row in zip(names, view.rows, strict=True):
-        first, *others = row.words.splitlines()
-        logs = [line for line in others[-1:] if line.startswith("  logs of all nodes: ")]
-        words = "".join([first.removesuffix(" Its log ends:"), *logs])
-        for run in _unexpected(row):
-            words = words.replace(f"; {run.words}", "", 1) if run.words else words
-        marks = "  [new]" if row.new else ""
-        marks += f"  [{badge_of(row.planted)}]" if row.planted else ""
-        lines.append(
-            f"  {row.grade.upper() if row.grade != 'passed' else 'passed':<10}  "
-            f"{name:<{width}}  {_time(row.wall_s):>8}  {words}{marks}"
-        )
-        below = guarantee_table(_proved(view, row)) if row.grade == "passed" else []
-        for run in _unexplained(view, row):
-            below += textwrap.wrap(details(run).finding, 86, break_on_hyphens=False)
-            here = as_called(details(run).results.command or run.command)
-            command = details(run).command if is_portable else here
-            report = f"{_in_store(run)}/report.html" if is_portable else run.report
-            below += [f"reproduce: {command}", f"report: {report}"]
-        lines += [f"{'':<14}{line}" for line in below]
+    lines = [heading_of(view)]
+    for row in view.rows:
+        lines += entry_lines(view, row, is_portable=is_portable)
     lines += _summary_of_causes(view) if view.causes else []
-    lines += [f"  commit: {commit.words} {commit.subject}" for commit in view.commits]
-    lines += [f"  no commit: {reason}" for reason in view.why_no_commits]
-    code = f"  code:  {code_version.environment()['code']}"
-    return printable("\n".join([*lines, code, f"  index: {index}", ""]))
+    return printable("\n".join([*lines, *tested_code_lines(view), f"  index: {index}", ""]))
+
+
+def heading_of(view: NightView) -> str:
+    """Return the first line of the summary."""
+    counts = ", ".join(f"{count} {grade}" for grade, count in view.counts.items())
+    return f"{view.name}, started {start_phrase(view.started)}: {counts}"
+
+
+def entry_lines(view: NightView, row: NightRow, *, is_portable: bool) -> list[str]:
+    """Return the line of an entry, and below it what it has proved, or found beyond the causes."""
+    width = max(len(" ".join(one.name.splitlines())) for one in view.rows)
+    first, *others = row.words.splitlines()
+    logs = [line for line in others[-1:] if line.startswith("  logs of all nodes: ")]
+    words = "".join([first.removesuffix(" Its log ends:"), *logs])
+    for run in _unexpected(row):
+        words = words.replace(f"; {run.words}", "", 1) if run.words else words
+    marks = "  [new]" if row.new else ""
+    marks += f"  [{badge_of(row.planted)}]" if row.planted else ""
+    line = (
+        f"  {row.grade.upper() if row.grade != 'passed' else 'passed':<10}  "
+        f"{' '.join(row.name.splitlines()):<{width}}  {_time(row.wall_s):>8}  {words}{marks}"
+    )
+    below = guarantee_table(_proved(view, row)) if row.grade == "passed" else []
+    for run in _unexplained(view, row):
+        below += textwrap.wrap(details(run).finding, 86, break_on_hyphens=False)
+        here = as_called(details(run).results.command or run.command)
+        command = details(run).command if is_portable else here
+        report = f"{_in_store(run)}/report.html" if is_portable else run.report
+        below += [f"reproduce: {command}", f"report: {report}"]
+    return [line, *(f"{'':<14}{one}" for one in below)]
+
+
+def tested_code_lines(view: NightView) -> list[str]:
+    """Return the commits that the night has tested, and the version of Reprise."""
+    return [
+        *(f"  commit: {commit.words} {commit.subject}" for commit in view.commits),
+        *(f"  no commit: {reason}" for reason in view.why_no_commits),
+        f"  code:  {code_version.environment()['code']}",
+    ]
 
 
 def _summary_of_causes(view: NightView) -> list[str]:
@@ -276,6 +286,7 @@ def _results(view: NightView, night: NightFolder) -> dict[str, Any]:
     return {
         "format": FORMAT,
         "code": code_version.environment()["code"],
+        "release": release_words(),
         "night": str(night.path),
         "name": view.name,
         "started": view.started,

@@ -29,7 +29,7 @@ def night_standing(view: NightView, link: Callable[[Path], str]) -> Standing:
         for folder, results in _runs_of(row):
             search = results.search or results
             runs.append(results.replace(valid=search.valid, facts=search.facts))
-            for found, run, _ in [
+            for found, run, *_ in [
                 *map(Breach, violations_in(results)),
                 *breaches_of_search(results, str),
             ]:
@@ -41,7 +41,7 @@ def night_standing(view: NightView, link: Callable[[Path], str]) -> Standing:
                 found = finding_of(cause.cause, is_accepted=not cause.fails_night)
                 is_old = [*cause.nights.values()][-1:] == ["not seen"]
                 when = " on an earlier night" if is_old else ""
-                own.append(Breach(found, f"#cause-{cause.id}", when))
+                own.append(Breach(found, f"#cause-{cause.id}", when, is_old))
         breaches += [one._replace(where=f"in “{row.name}”{one.where}") for one in own]
     return standing_of(runs, breaches)
 

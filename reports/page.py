@@ -25,6 +25,7 @@ from harness.checkers.run.struck_faults import STRUCK
 from harness.history.operation import Operation
 from harness.history.shown import printable
 from harness.manual import with_installed_pages
+from harness.own_release import release_words
 from harness.records.cause_groups import signature_of
 from harness.records.cluster_states import crash_of
 from harness.records.explanation import Explanation
@@ -35,7 +36,7 @@ from harness.verdict import STIMULI
 from reports.accounts import group_phrase, happened_phrase, runs_phrase
 from reports.catalogue import halts_on_purpose, window_of
 from reports.chart_data import SCRIPTS, chart_data
-from reports.cluster_crash import state_phrase
+from reports.cluster_crash import failed_node, state_phrase
 from reports.facts import idle_facts_of_raft, single_facts, tables
 from reports.fault_counts import faults_phrase
 from reports.findings import Card, Context, cards
@@ -44,6 +45,7 @@ from reports.guilt import cure_sentence
 from reports.incidents import Incident, accepted_phrase, excused_checkers, findings_of, incidents
 from reports.merged_logs import logged_lines, merged_logs, with_time_of_line
 from reports.node_log import NodeLog
+from reports.own_words import explained
 from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
 from reports.services import limit_phrases, services_phrase, slowdown_phrase
 from reports.short_stories import ShortStory
@@ -155,10 +157,9 @@ def render(data: ReportData) -> str:
         window=window_of([of_all_seeds(results)]),
         slowed=slowdown_phrase(results),
         planted=planted_bug(str(results.bug), str(results.compat)),
-        capped=CAPPED if any(is_capped(results, card.checker) for card in found) else "",
         **_of_search(results),
-        crash=crash_of(results),
-        state_phrase=state_phrase,
+        **_of_crash(results),
+        **_of_findings(results, found),
         seed=results.seed,
         coverage=data.coverage,
         planned=[halt.text for halt in planned],
@@ -167,7 +168,6 @@ def render(data: ReportData) -> str:
         shrink_command=shrink_command(results),
         has_places=bool(data.explanation.places.of_events),
         scenario=data.scenario.strip(),
-        cards=found,
         consequences=[one.consequences for one in shown],
         accepted=(results.search or results).accepted or results.accepted,
         accepted_kinds=[kind for one in every if one.is_accepted for kind in one.kinds],
@@ -206,6 +206,27 @@ def _standing(results: RunResult, shown: Sequence[Incident]) -> Standing:
         breaches += breaches_of_search(results, lambda run: link_to_run(run) if run else "#search")
         results = results.replace(facts={**results.facts, **search.facts})
     return standing_of([results], breaches)
+
+
+def _of_findings(results: RunResult, found: Sequence[Card]) -> dict[str, Any]:
+    """Return the cards, and what follows from them for the whole page."""
+    lines = [line for card in found for line in card.lines]
+    leading_words = " ".join([results.workload, *(card.what for card in found[:1])])
+    return {
+        "cards": found,
+        "capped": CAPPED if any(is_capped(results, card.checker) for card in found) else "",
+        "blames_halt": any(line.here and line.sign == "halted" for line in lines),
+        "explained": explained(leading_words, results.system),
+    }
+
+
+def _of_crash(results: RunResult) -> dict[str, Any]:
+    """Return what the page shows of the crash with which a crash state begins."""
+    return {
+        "crash": crash_of(results),
+        "failed_node": failed_node(results),
+        "state_phrase": state_phrase,
+    }
 
 
 def _of_search(results: RunResult) -> dict[str, Any]:
@@ -249,6 +270,7 @@ def environment() -> Environment:
     phrases = (accepted_phrase, options_phrase, time_phrase, version_phrase, cure_sentence)
     for words in (after_meaning, badge_of, counted, signature_of, summary, verdict_word, *phrases):
         templates.filters[words.__name__] = words
+    templates.globals["release"] = release_words()
     return templates
 
 
@@ -328,6 +350,7 @@ def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]
         ("duration", time_phrase(end_ns) if end_ns else None),
         ("fingerprint", results.fingerprint),
         ("started", start_phrase(str(results.started))),
+        ("made by Reprise", results.release or results.code_version),
     ]
     return [(name, str(value)) for name, value in pairs if value not in (None, "")]
 

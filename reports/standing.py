@@ -5,7 +5,7 @@ leaves the others undecided: a node that cannot start may well have lost synced 
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import NamedTuple
 from urllib.parse import quote
 
 from harness.checkers.finding import STIMULUS, Finding
@@ -17,13 +17,8 @@ from harness.checkers.stored_traits import stored_traits
 from harness.checkers.traits import Tick, Traits
 from harness.records.cause_groups import signature_of
 from harness.run_result import BrokenGuarantee, Guarantee, RunResult, Summary, UndecidedGuarantee
+from reports.failure_words import OF_PROMISES, failure_of
 from reports.guarantees import checkers_of, tick_lines
-
-_OF_PROMISES: Final = {
-    "nodes": "a node must not fail",
-    "recovery": "each node must come back",
-    "progress": "the system must serve again",
-}
 
 
 class Breach(NamedTuple):
@@ -32,13 +27,16 @@ class Breach(NamedTuple):
     found: Finding
     link: str = ""
     where: str = ""
+    is_old: bool = False
+    """Whether none of the runs has shown it, so that it casts no doubt on them."""
 
 
 class Standing(NamedTuple):
-    """`links` lead from the words of each broken line to its evidence."""
+    """By the words of each broken line: `links` to its evidence, and what went wrong where."""
 
     lines: Sequence[Guarantee] = ()
     links: Mapping[str, str] = {}
+    failures: Mapping[str, str] = {}
 
 
 def violations_in(run: RunResult) -> list[Finding]:
@@ -91,34 +89,47 @@ def standing_of(runs: Sequence[RunResult], breaches: Sequence[Breach]) -> Standi
     }
     if not judged and any(run.valid is not True for run in runs):
         doubted.update(traits)
-    broken: dict[str, list[Breach]] = {}
+    broken: dict[tuple[str, str], list[Breach]] = {}
     for breach in breaches:
         found, own = breach.found, traits.get(breach.found.checker, Traits())
-        hit = [line.words for name, tick, line in ticks if _breaks(found, name, tick, traits[name])]
-        if own.is_main or (found.is_accepted and not hit):
-            doubted.add(found.checker)
+        hit = [
+            (line.words, failure_of(line.words, name))
+            for name, tick, line in ticks
+            if _breaks(found, name, tick, traits[name])
+        ]
+        doubts = {found.checker} if own.is_main or (found.is_accepted and not hit) else set()
         if not (hit or found.is_accepted or found.is_consequence):
-            doubted.update(traits)
-            plain = _OF_PROMISES.get(own.promise, f"{found.checker} found no violation")
-            hit = [found.meaning or plain]
+            doubts.update(traits)
+            hit = [_own_line(found, own)]
         if own.promise == "data":
-            doubted |= {name for name in traits if traits[name].rests_on_data}
-        for words in hit:
-            broken.setdefault(words, []).append(breach)
-    lines, links = {}, {}
+            doubts |= {name for name in traits if traits[name].rests_on_data}
+        doubted |= set() if breach.is_old else doubts
+        for key in hit:
+            broken.setdefault(key, []).append(breach)
+    lines, links, failures = {}, {}, {}
     owners = {line.words: name for name, _, line in ticks}
     for name, _, line in ticks:
         only_counts = traits[name].promise == "none" and not traits[name].rests_on_data
         is_open = line.evidence and name in doubted and not (only_counts and judged)
         lines[line.words] = UndecidedGuarantee(line.words, "not decided") if is_open else line
-    for words, found_in in broken.items():
+    for (words, failure), found_in in broken.items():
         # A write that was really lost shows more than the rule which would have kept it.
         best = next(
             (one for one in found_in if one.found.checker == owners.get(words)), found_in[0]
         )
-        lines[words] = BrokenGuarantee(words, f"broken {best.where}".strip())
+        where = f" ({best.where})" if best.where else ""
+        lines[words] = BrokenGuarantee(words, f"broken: {failure}" if failure else "broken")
         links[words] = best.link
-    return Standing([*lines.values()], links)
+        failures[words] = (failure or f"broken rule: {words}") + where
+    return Standing([*lines.values()], links, failures)
+
+
+def _own_line(found: Finding, traits: Traits) -> tuple[str, str]:
+    """Return the rule of a finding that breaks no listed guarantee, and what went wrong."""
+    if found.meaning:
+        return found.meaning, ""
+    plain = (f"{found.checker} must find no violation", f"{found.checker} found a violation")
+    return OF_PROMISES.get(traits.promise, plain)
 
 
 def _breaks(found: Finding, checker: str, tick: Tick, traits: Traits) -> bool:

@@ -87,7 +87,7 @@ def progress_phrase(search: Summary) -> str:
     words = f"{states['tried'] + earlier:,} of {counted(total, 'fault')} on the list"
     words += f", {earlier:,} of them on earlier nights" if earlier else ""
     if search.thin.get("untried"):
-        return f"{words} (--budget {search.thin['budget']} should do)"
+        return f"{words}, which is thin (--budget {search.thin['budget']} should do)"
     return "; ".join(filter(None, [words, lack_phrase(search.thin)]))
 
 
@@ -97,14 +97,14 @@ def states_phrase(search: Summary) -> str:
     if not (counts.kinds or counts.recordings_missing):
         return ""
     if not counts.recordings:
-        return "no crash state was tried, since no recording has ended"
+        return "no crash state was tried, since no recorded run has ended"
     words = (
-        f"{counts.kinds_tried:,} of {counted(counts.kinds, 'kind')} of crash, "
-        f"in {counted(counts.states, 'state')} of {counted(counts.recordings, 'recording')}"
+        f"crashes at {counts.kinds_tried:,} of {counted(counts.kinds, 'kind')} of file operation, "
+        f"in {counted(counts.states, 'state')} of {counted(counts.recordings, 'recorded run')}"
     )
     further = {
         "partial losses": counts.kinds_with_partial_loss,
-        "a second life": counts.kinds_with_second_life,
+        "further restarts": counts.kinds_with_second_life,
         "an upgrade": counts.kinds_with_upgrade,
     }
     had = [f"{what} at {kinds:,}" for what, kinds in further.items() if kinds is not None]
@@ -113,7 +113,7 @@ def states_phrase(search: Summary) -> str:
         "kinds on earlier nights": counts.kinds_tried_earlier,
         "failed": counts.failed,
         "with an accepted cause": counts.accepted,
-        "with a cause of the recording": counts.inherited,
+        "with a cause of the recorded run": counts.inherited,
         "proved nothing": counts.unknown,
         "cut off": counts.cut_off,
         "more to record": counts.recordings_missing,

@@ -53,9 +53,11 @@ from cluster.trace import (
 from harness.checkers.invariant_names import DURABLE_WRITES, writer_name
 from harness.checkers.run.assertions import unread_words
 from harness.checkers.run.assertions import words as assertion_words
+from harness.checkers.run.logged_errors import logged_words
 from harness.fault_names import fault_name, shown_value
 from harness.history.operation import Operation
 from harness.history.promised import ARGS, RESULT, has_answer, is_call
+from harness.log_gist import gist
 
 VALUE_LENGTH_MAX: Final = 120
 
@@ -116,6 +118,7 @@ _FACT_NAMES: Final = {
     "rollbacks_halted": "starts of replicas that halted at a rollback",
     "rollback_replicas": "replicas that halted at a rollback",
     "rollback_replicas_again": "replicas that halted at a rollback again after a restart",
+    "rollback_replicas_once": "replicas whose run ended before they halted again",
     "rollbacks_by_kind": "rollbacks that halted a replica",
 }
 """The facts whose names do not say what they count."""
@@ -159,12 +162,11 @@ def start_phrase(started: str) -> str:
     """Return a start time of the store (``20261124T221408.217Z``) in readable form, any other text
     unchanged.
     """
-    match = re.fullmatch(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)(?:\.\d+)?Z(-\d+)?", started)
+    match = re.fullmatch(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)(?:\.\d+)?Z(?:-\d+)?", started)
     if match is None:
         return started
-    year, month, day, hour, minute, second, again = match.groups()
-    number = f" ({again[1:]})" if again else ""
-    return f"{year}-{month}-{day} {hour}:{minute}:{second} UTC{number}"
+    year, month, day, hour, minute, second = match.groups()
+    return f"{year}-{month}-{day} {hour}:{minute}:{second} UTC"
 
 
 def compact(value: Any) -> str:
@@ -331,7 +333,7 @@ _ENDS: Final = {"kill": "process killed", "power": "power lost", "stop": "proces
 def _stopped(event: Stopped) -> str:
     words = _ENDS.get(event.cause, f"process exited: {event.cause} (exit code {event.exit_code})")
     # A halt has an event of its own with a readable message.
-    return words + (f": {event.message}" if event.message and event.cause != "halt" else "")
+    return words + (f": {gist(event.message)}" if event.message and event.cause != "halt" else "")
 
 
 def _reconfigured(event: Reconfigured) -> str:
@@ -389,7 +391,7 @@ def _read(event: ReadAnswered) -> str:
 STRIKES: Final = {
     "kill": "kill",
     "power": "power loss",
-    "stall": "stall",
+    "stall": "pause",
     "error": "failure of the store",
 }
 
@@ -417,7 +419,7 @@ def _repaired(event: Repaired) -> str:
 
 
 def _backtrace(event: Backtrace) -> str:
-    return f"printed the backtrace of {event.error}"
+    return f"printed the backtrace of {gist(event.error)}"
 
 
 def _exit_excused(event: ExitExcused) -> str:
@@ -524,7 +526,7 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     ReadAnswered: _read,
     Asserted: assertion_words,
     AssertionsUnread: unread_words,
-    Logged: lambda event: f"logged: {event.line}",
+    Logged: lambda event: f"logged: {logged_words(event)}",
     Installed: lambda event: (
         f"installed the snapshot of {event.sender or 'the leader'} at {event.index:,}"
     ),

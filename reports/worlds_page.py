@@ -18,6 +18,7 @@ from reports.catalogue import keys_and_gaps, window_of
 from reports.fault_counts import faults_phrase
 from reports.guarantees import guarantees
 from reports.job_lines import job_standing, rollbacks_phrase
+from reports.own_words import explained
 from reports.page import render_template
 from reports.services import slowdown_phrase
 from reports.standing import Standing, link_to_run
@@ -72,6 +73,7 @@ def _render(summaries: Sequence[Summary], places: Sequence[str], folder: Path) -
         standing=Standing() if job.valid is True else job_standing(all_parts, places, link_to_run),
         faults=faults_phrase(summaries),
         rollbacks=rollbacks_phrase(summaries),
+        explained=explained(main.workload, main.system),
         keys=keys,
         gaps=gaps,
         window=window_of(summaries),

@@ -134,6 +134,7 @@ EDGES = {
     "commands/campaign/": "runs many seeds, in many processes, and says how long they took",
     "commands/cli/": "the command line",
     "harness/fetching.py": "starts the installer",
+    "harness/own_release.py": "asks git for the commit of Reprise",
     "harness/text_files.py": "a temporary copy of a compressed file",
     "harness/records/night_folder.py": "a journal that is locked and synced",
     "workloads/promise/load.py": "gives a user's function a random.Random, seeded from the tape",

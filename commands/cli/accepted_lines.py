@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from commands.cli.fitting import Verbatim
 from commands.cli.wrapping import wrapped
 from harness.checkers.run.rejoin import REPAIRS
 from harness.checkers.run.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
@@ -41,9 +42,9 @@ def accepted_in_short(summaries: Sequence[Summary]) -> list[str]:
 
 
 def _entry_lines(group: Mapping[str, Any]) -> list[str]:
-    lines = [f"  accepted:  {entry}" for entry in group["entries"]]
+    lines: list[str] = [Verbatim(f"  accepted:  {entry}") for entry in group["entries"]]
     if rough := group.get("rough_entry"):
-        lines.append(f"    to hide no other bug, write that in place of: {rough}")
+        lines.append(Verbatim(f"    to hide no other bug, write that in place of: {rough}"))
     return lines or [f"  weakness:  {signature_of(group).words}, of a dependency"]
 
 
@@ -82,12 +83,10 @@ def how_to_accept(summary: Summary) -> list[str]:
     lines = [line for words in known for line in wrapped("  known:     ", words)]
     entries = [entry for group in groups for entry in group["entries"]]
     if entries:
-        lines += wrapped(
-            "  accept:    ",
-            "to tolerate this bug and search on for others, give --accept FILE --accept-all, "
-            "or write into that file:",
+        lines.append(
+            "  accept:    to search on for other bugs, put this into a file and give --accept FILE:"
         )
-        lines += [f"    {entry}" for entry in entries[:CAUSES_SHOWN]]
+        lines += [Verbatim(f"    {entry}") for entry in entries[:CAUSES_SHOWN]]
     if more := len(entries[CAUSES_SHOWN:]):
         lines.append(f"    # and {more:,} more")
     return lines

@@ -21,6 +21,7 @@ import click
 import msgspec
 import numpy as np
 
+from commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted
 from commands.cli.headline import headline
 from commands.cli.parameter_types import unknown_name
 from harness.check.models import CONVENTIONS, JUDGES, Judge
@@ -225,18 +226,26 @@ def print_check(results: Mapping[str, Any]) -> None:
     """Print the verdict, time, facts and first findings of one file."""
     results = CheckResult.of(results)
     size = f"{results.operations:,} operations ({results.format}) in {results.wall_s:.2f} s"
-    lines = [headline(results.valid, results.file, results.words, size)]
-    lines += [f"  {_describe_fact(fact, value)}" for fact, value in results.facts.items()]
-    lines += [f"  note: {note}" for note in results.notes]
+    facts = [f"  {_describe_fact(fact, value)}" for fact, value in results.facts.items()]
+    notes = [f"  note: {note}" for note in results.notes]
     if results.torn:
-        lines.append(f"  ignored an incomplete last line: {results.torn[:40]!r}")
+        notes.append(f"  ignored an incomplete last line: {results.torn[:40]!r}")
+    blocks = [
+        Block(Need.ALWAYS, [Verbatim(headline(results.valid, results.file, results.words, size))]),
+        Block(Need.CONTEXT, facts),
+        Block(Need.ALWAYS, notes),
+    ]
     evidence = results.evidence
-    for finding in evidence[:FINDINGS_SHOWN]:
+    for number, finding in enumerate(evidence[:FINDINGS_SHOWN]):
         first, *more = finding["what"].split("\n")
-        lines += [f"  ! {first}", *(f"    {line}" for line in more)]
+        lines = [f"  ! {first}", *(f"    {line}" for line in more)]
+        blocks.append(Block(Need.EVIDENCE if number else Need.ALWAYS, lines))
     if len(evidence) > FINDINGS_SHOWN:
-        lines.append(f"  ! showing {FINDINGS_SHOWN} of {len(evidence)} findings; --json has all")
-    click.echo("\n".join(lines))
+        count = f"  ! showing {FINDINGS_SHOWN} of {len(evidence)} findings; --json has all"
+        blocks.append(Block(Need.ALWAYS, [count]))
+    lines = [line for block in blocks for line in block.lines]
+    # One line is left for the report.
+    click.echo("\n".join(fitted(blocks, FAILURE_LINES - 1) if results.valid is False else lines))
 
 
 def _describe_fact(fact: str, value: Any) -> str:

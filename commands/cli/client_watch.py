@@ -57,10 +57,12 @@ def _fork(system: str) -> str:
     """Return the path of the note in the child; the parent does not return."""
     from cluster.python_path import hidden_python_path
     from cluster.worlds.linux import linux_calls  # this file also runs as a script
+    from commands.campaign.run.sign_of_life import watch_silence
+    from commands.campaign.run.worker_process import is_safe_to_fork
 
     note, parent = linux_calls.memfd_create("note", 0), os.getpid()
     path = f"/proc/{parent}/fd/{note}"
-    has_threads = len([*Path("/proc/self/task").iterdir()]) > 1
+    has_threads = not is_safe_to_fork()
     for stream in filter(None, (sys.stdout, sys.stderr)):
         stream.flush()
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {*_PASSED_ON, signal.SIGCHLD})
@@ -82,6 +84,7 @@ def _fork(system: str) -> str:
         with hidden_python_path():
             environment = {**os.environ, _VARIABLE: path}
             os.execve(sys.executable, again, environment)  # noqa: S606 - this command again
+    watch_silence()
     return path
 
 

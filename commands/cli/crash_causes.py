@@ -6,7 +6,9 @@ import shlex
 from typing import Final
 
 from cluster.command_name import CALLED
+from commands.cli.fitting import Block, Need, Verbatim, fitted, from_here
 from commands.cli.headline import headline
+from harness.log_gist import gist
 from harness.records.crash_causes import NO_RECOVERY, CrashCause, Exploration
 from reports.crash_page import cause_remarks, exploration_headline, tried_phrase
 
@@ -16,25 +18,28 @@ _CALLERS_SHOWN: Final = 2
 
 def exploration_lines(found: Exploration) -> list[str]:
     """Return the verdict, the causes, and what was tried."""
-    lines = [headline(found.valid, found.name, exploration_headline(found))]
     failing = [cause for cause in found.causes if not cause.accepted]
-    for cause in failing[:_CAUSES_SHOWN]:
-        lines += cause_lines(cause, "check", prepared="prepare" in found.steps)
-        lines.append(f"    image:     {cause.image}")
-        lines.append(f"    reproduce: {CALLED} replay {shlex.quote(cause.image)}")
+    blocks = [Block(Need.ALWAYS, [headline(found.valid, found.name, exploration_headline(found))])]
+    for number, cause in enumerate(failing[:_CAUSES_SHOWN]):
+        lines = cause_lines(cause, "check", prepared="prepare" in found.steps)
+        lines.append(Verbatim(f"    reproduce: {CALLED} replay {shlex.quote(cause.image)}"))
+        blocks.append(Block(Need.EVIDENCE if number else Need.ALWAYS, lines))
     if more := len(failing[_CAUSES_SHOWN:]):
-        lines.append(f"  ! and {more} more in the report")
-    return [
-        *lines,
-        *(f"  accepted:  {cause.entry}" for cause in found.causes if cause.accepted),
+        blocks.append(Block(Need.ALWAYS, [f"  ! and {more} more in the report"]))
+    rest = [
+        *(Verbatim(f"  accepted:  {cause.entry}") for cause in found.causes if cause.accepted),
         *(f"  stale:     {entry}; it no longer occurs" for entry in found.stale),
         *(f"  unknown:   {reason}" for reason in found.unknown if found.valid is not False),
         f"  tried:     {tried_phrase(found)}",
         *(f"  left out:  {reason}" for reason in found.unknown if found.valid is False),
         *(f"  left out:  {what}" for what in found.left_out),
         *(f"  note:      {remark}" for remark in found.remarks),
-        f"  report:    {found.report}",
     ]
+    blocks += [Block(Need.CONTEXT, [line]) for line in rest]
+    blocks.append(Block(Need.ALWAYS, [Verbatim(f"  report:    {found.report}")]))
+    if found.valid is False:
+        return fitted(blocks)
+    return [from_here(line) for block in blocks for line in block.lines]
 
 
 def cause_lines(cause: CrashCause, who: str, *, prepared: bool = True) -> list[str]:
@@ -51,7 +56,7 @@ def cause_lines(cause: CrashCause, who: str, *, prepared: bool = True) -> list[s
             around += [f"from {one}" for one in line.source[line.named + 1 :][:_CALLERS_SHOWN]]
             rows += [f"{'':{len(start)}}  {one}" for one in around]
     return [
-        f'  ! {who}: "{cause.symptom}"' if who else f"  ! {cause.symptom}",
+        f'  ! {who}: "{gist(cause.symptom)}"' if who else f"  ! {gist(cause.symptom)}",
         *rows,
         f"    {cause.kind}; {cause.advice}",
         *(f"    {remark}" for remark in cause_remarks(cause, prepared=prepared)),

@@ -10,6 +10,7 @@ installed keeps its version, unless another needs a different one. Nothing is in
 from __future__ import annotations
 
 import fcntl
+import itertools
 import os
 import re
 import shutil
@@ -17,6 +18,8 @@ import subprocess
 import sys
 import sysconfig
 import tempfile
+import threading
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -35,6 +38,7 @@ _FOR_USERS, _FOR_TESTS = "requirements.lock", "requirements-dev.lock"
 _VERSIONS = f"versions-from-{_FOR_TESTS}"
 """In the environment: the lock that gave fetched libraries their versions."""
 _SWITCH = "REPRISE_NO_FETCH"
+_SILENCE_MAX_S = 14
 _TRIES_MAX = 3
 _REASON_CHARACTERS_MAX = 600
 _MIRROR = re.compile(
@@ -363,7 +367,14 @@ def _say(text: str) -> None:
     print(f"reprise: {text}", file=sys.stderr, flush=True)  # noqa: T201 - rich is not installed yet
 
 
+def _show_life() -> None:
+    for count in itertools.count(1):
+        time.sleep(_SILENCE_MAX_S)
+        os.write(2, f"reprise: still installing, {count * _SILENCE_MAX_S} s so far\n".encode())
+
+
 def _main(root: Path, lock: Path, libraries: Sequence[str]) -> int:
+    threading.Thread(target=_show_life, daemon=True).start()
     try:
         make(root, lock, libraries)
     except _Failed as failure:

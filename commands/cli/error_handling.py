@@ -26,7 +26,6 @@ from commands.cli.terminal import guarded_streams
 from harness.errors import RunFailed, UserMistake
 from harness.history.shown import short_lines
 from harness.manual import IN_CHECKOUT, with_installed_pages
-from harness.version import VERSION
 
 COMMANDS: Final[dict[str, str]] = {
     "run": "Run a workload while faults are injected, and check the history.",
@@ -98,12 +97,27 @@ class _Commands(Group):
         formatter.write("\nFor the manual, see docs/README.md\n")
 
 
+def _print_version(context: click.Context, _option: click.Parameter, is_given: bool) -> None:
+    if is_given:
+        from harness.own_release import release_words
+
+        click.echo(f"reprise {release_words()}")
+        context.exit()
+
+
 @click.group(
     cls=_Commands,
     example="search --system ./compose.yaml --budget 10m",
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
 )
-@click.version_option(VERSION, prog_name="reprise", message="%(prog)s %(version)s")
+@click.option(
+    "--version",
+    is_flag=True,
+    is_eager=True,
+    expose_value=False,
+    callback=_print_version,
+    help="Show the version and exit.",
+)
 def _reprise() -> None:
     """Crash the nodes of a Raft cluster, and check that replays of an equal epoch change nothing,
     that rollbacks halt, and that synced writes survive. The command run does that if it gets no

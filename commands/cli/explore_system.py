@@ -37,6 +37,7 @@ from commands.campaign.systems.known_client import client_class
 from commands.campaign.systems.options import NAME_RULE
 from commands.cli.crash_causes import cause_lines
 from commands.cli.exit_codes import exit_for
+from commands.cli.fitting import Verbatim, narrowed
 from commands.cli.headline import headline
 from commands.cli.output import print_result
 from commands.cli.progress import progress, ticking
@@ -106,9 +107,9 @@ def explore_one_system(
     if found.findings:
         first = found.findings[0]
         lines += [
-            f"  logs and disks: {Path(first.folder).parent}",
+            Verbatim(f"  logs and disks: {Path(first.folder).parent}"),
             f"  to repeat one, add: --at {first.crash.operation}:{first.crash.number}",
-            f"  report:    {folder / 'report.html'}",
+            Verbatim(f"  report:    {folder / 'report.html'}"),
         ]
     result = _print(found, name_of(kind), lines, json=json, quiet=quiet)
     shutil.rmtree(folder / "nodes")
@@ -189,7 +190,8 @@ def explore_running_cluster(
     lines += [f"  unknown: {reason}" for reason in found.unknown[:_SHOWN]]
     if found.findings:
         folder = found.findings[0].folder
-        lines += [f"  report:    {folder}/report.html", f"  reproduce: {CALLED} replay {folder}"]
+        lines.append(Verbatim(f"  report:    {folder}/report.html"))
+        lines.append(Verbatim(f"  reproduce: {CALLED} replay {folder}"))
     _print(found, system, lines, json=json, quiet=quiet)
     return exit_for(found.valid, interrupted=searched.interrupted)
 
@@ -228,6 +230,7 @@ def _print(
 ) -> dict[str, Any]:
     """Print `lines`, the result as JSON, or both; return the result."""
     result = {"valid": found.valid, "system": system, **msgspec.to_builtins(found)}
+    lines = narrowed(lines) if found.valid is False else lines
     print_result("\n".join(lines), result, json=json, quiet=quiet)
     return result
 
@@ -276,7 +279,7 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
         lines.append(f"  left out: {found.left_out} more; --crashes and --budget set the limits")
     if found.causes:
         for cause in found.causes[:_CAUSES_SHOWN]:
-            lines += [*cause_lines(cause, ""), f"    image:     {cause.image}"]
+            lines += [*cause_lines(cause, ""), Verbatim(f"    image:     {cause.image}")]
         if more := len(found.causes[_CAUSES_SHOWN:]):
             lines.append(f"  ! and {more} more in the report")
         return lines

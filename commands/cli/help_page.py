@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import Any
 
 import click
 
+from commands.campaign.run.sign_of_life import showing_life
 from harness.errors import UserMistake
 from harness.manual import with_installed_pages
 
@@ -14,7 +16,8 @@ class Command(click.Command):
     """A command whose `example` has the words after ``reprise``.
 
     `common` are the options that most users need, separated by spaces; by default all. `sibling` is
-    a command that users confuse with this one, and what it is for.
+    a command that users confuse with this one, and what it is for. One that `may_be_silent` waits
+    for its user, or lets another program print.
     """
 
     def __init__(
@@ -23,12 +26,20 @@ class Command(click.Command):
         example: str = "",
         common: str = "",
         sibling: tuple[str, str] | None = None,
+        may_be_silent: bool = False,
         **settings: Any,
     ) -> None:
         super().__init__(*arguments, **settings)
         self.example = example
         self.common = common.split()
         self.sibling = sibling
+        self.may_be_silent = may_be_silent
+
+    def invoke(self, ctx: click.Context) -> Any:
+        is_debugged = ctx.params.get("debugged") is not None
+        is_silent = self.may_be_silent or ctx.params.get("quiet") or is_debugged
+        with nullcontext() if is_silent or isinstance(self, click.Group) else showing_life():
+            return super().invoke(ctx)
 
     def get_help(self, ctx: click.Context) -> str:
         return with_installed_pages(super().get_help(ctx))

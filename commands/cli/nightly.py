@@ -70,9 +70,10 @@ def command(
 
 def _print_result(plan: NightPlan, night: NightFolder, *, json: bool, quiet: bool) -> int:
     """Print the summary and return the exit code."""
-    from reports.night_page import printed_summary, view_of
+    from commands.cli.night_lines import night_lines
+    from reports.night_page import view_of
 
-    worst = next(iter(view_of(plan, night).counts))
-    text = printed_summary(plan, night).rstrip()
+    view = view_of(plan, night, is_portable=False)
+    worst, text = next(iter(view.counts)), "\n".join(night_lines(view, night.index))
     print_result(text, msgspec.json.decode(night.results.read_bytes()), json=json, quiet=quiet)
     return _EXITS[worst]

@@ -25,15 +25,17 @@ from commands.cli.accepted_lines import (
     allowed_lines,
     how_to_accept,
 )
+from commands.cli.finding_lines import FINDINGS_SHOWN, finding_blocks, finding_lines, matters
+from commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted, from_here, narrowed
 from commands.cli.headline import headline
 from commands.cli.terminal import unguarded
 from commands.cli.tested_lines import MAIN_LINES, PASS_LINES, gap_lines, with_fewer_ticks
 from commands.cli.wrapping import wrapped
 from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding import Finding
-from harness.checkers.finding_order import alike, is_cause
+from harness.checkers.finding_order import alike
 from harness.checkers.finding_order import summary as summary_of
-from harness.checkers.run.circumstances import UNSYNCED, ZEROS, where_it_showed
+from harness.checkers.run.circumstances import UNSYNCED, ZEROS
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
 from harness.history.shown import printable
@@ -41,9 +43,8 @@ from harness.manual import with_installed_pages
 from harness.records.cause_groups import signature_of
 from harness.records.failure_cause import Cause
 from harness.records.job import job_of
-from harness.run_result import RunResult, Summary
+from harness.run_result import Summary
 from harness.store import NotARunFolder, open_run
-from harness.verdict import STIMULI
 from reports.accounts import (
     group_phrase,
     happened_phrase,
@@ -54,15 +55,16 @@ from reports.cluster_crash import state_lines
 from reports.crash_lines import crash_of_story, first_card
 from reports.fault_counts import faults_phrase
 from reports.guarantees import guarantee_table, guarantees
-from reports.incidents import accepted_phrase, incidents
+from reports.incidents import accepted_phrase
 from reports.job_lines import job_guarantees, rollbacks_phrase
+from reports.own_words import explained
 from reports.services import (
     cluster_phrase,
     limit_phrases,
     services_phrase,
 )
 from reports.tested import progress_phrase, states_phrase
-from reports.totals import CAPPED, is_capped, shown_kinds, totals
+from reports.totals import totals
 from reports.wording import counted, options_phrase, version_phrase, versions_phrase, zeros_phrase
 
 if TYPE_CHECKING:
@@ -71,7 +73,6 @@ if TYPE_CHECKING:
 VERDICT_WORDS: Final = {valid: verdict_word(valid).upper() for valid in (True, False, UNKNOWN)}
 """Only for programs that import it."""
 
-FINDINGS_SHOWN = 3
 PAGES_MAX = 40
 """For further runs of a search, `reprise report` writes the page."""
 _SIMULATED: Final = "sim, with simulated time, network and disks"
@@ -109,10 +110,10 @@ def print_reproduction(summary: Mapping[str, Any]) -> None:
         lines.append(f"  this run is {verdict}{found}")
     lines += [
         f"  similarity of the events: {summary['likeness']:.0%}",
-        f"  report:    {summary.report}",
-        f"  reproduce: {as_called(summary.command)}",
+        Verbatim(f"  report:    {summary.report}"),
+        Verbatim(f"  reproduce: {as_called(summary.command)}"),
     ]
-    click.echo("\n".join(lines))
+    _print_lines(narrowed(lines))
 
 
 def print_summary(
@@ -125,50 +126,90 @@ def print_summary(
     if summary.valid is True and summary.is_search and summary.system and not verbose:
         _print_lines(_short_pass(summary))
         return
-    print_finding(summary)
+    blocks = _blocks(summary, verbose=verbose, all_runs=all_runs)
+    lines = [line for block in blocks for line in block.lines]
+    if summary.valid is False and not verbose:
+        lines = fitted(blocks, more=", or give --verbose")
+    _print_lines(lines if summary.valid is True else narrowed(lines))
+
+
+def _blocks(summary: Summary, *, verbose: bool = False, all_runs: bool = False) -> list[Block]:
     card = _first_card(summary)
-    lines = [*state_lines(summary), *(_story_lines(card) if card else [])]
+    is_failure = summary.valid is False
+    has_causes = len(summary.causes) > is_failure
+    words = explained(card.what, summary.system) if card else ""
+    accepted = accepted_lines(summary) if verbose else accepted_in_short([summary])
+    has_account = not is_failure or verbose or all_runs
+    return [
+        Block(Need.ALWAYS, [_headline(summary)]),
+        Block(Need.CONTEXT, [] if is_failure else _tested(summary)),
+        *finding_blocks(summary, card),
+        Block(Need.ALWAYS, guarantee_lines([summary])),
+        Block(Need.DETAIL, wrapped("  words:     ", words)),
+        Block(Need.EVIDENCE, state_lines(summary)),
+        Block(Need.EVIDENCE, _story_lines(card) if card else []),
+        Block(Need.EVIDENCE, _loss_lines(summary, card)),
+        Block(Need.ALWAYS, _sharing_hint(summary)),
+        Block(Need.ALWAYS, wrapped("  stores:    ", summary.how_to_separate)),
+        Block(Need.EVIDENCE, cause_lines(summary.causes, summary.run) if has_causes else []),
+        Block(Need.ALWAYS, wrapped("  error:     ", summary.error)),
+        *_command_blocks(summary, card),
+        Block(Need.ALWAYS, how_to_accept(summary)),
+        Block(Need.DETAIL, [*accepted, *allowed_lines(summary)]),
+        Block(Need.CONTEXT, _tested(summary) if is_failure else []),
+        Block(Need.CONTEXT, _of_valid_seeds(summary, verbose=verbose)),
+        Block(Need.CONTEXT, account_lines(summary) if has_account else []),
+        *(Block(Need.SETTING, [line]) for line in _promise(summary, card, verbose=verbose)),
+        Block(Need.SETTING, _counters(summary) if verbose else []),
+        Block(Need.ALWAYS, [Verbatim(f"  report:    {summary.report}")]),
+    ]
+
+
+def _loss_lines(summary: Summary, card: Card | None) -> list[str]:
+    """Return what a power loss has taken, if that can explain the finding."""
     if summary.losses_that_matter:
-        lines += wrapped("  losses that matter: ", summary.losses_that_matter)
-    elif files := _unsynced_files(summary, card):
+        return wrapped("  losses that matter: ", summary.losses_that_matter)
+    lines = []
+    if files := _unsynced_files(summary, card):
         lines += _not_fsynced(
             {path: summary.facts.get(NOT_FSYNCED, {}).get(path, 1) for path in files}
         )
-    if not summary.losses_that_matter and (files := _unsynced_files(summary, card, ZEROS)):
+    if files := _unsynced_files(summary, card, ZEROS):
         lines += wrapped("  zeros:     ", zeros_phrase([*dict.fromkeys(files)]))
-    lines += _sharing_hint(summary)
-    if summary.how_to_separate:
-        lines.append(f"  stores:    {summary.how_to_separate}")
-    if len(summary.causes) > (summary.valid is False):
-        lines += cause_lines(summary.causes, summary.run)
-    lines += wrapped("  error:     ", summary.error)
-    if card:
-        lines += crash_of_story(open_run(Path(summary.run)), card)
+    return lines
+
+
+def _command_blocks(summary: Summary, card: Card | None) -> list[Block]:
+    """Return the command that repeats a run, and what else can be done with that run."""
+    if summary.valid is True:
+        return []
+    command = as_called(summary.command)
+    is_replayable = command.startswith(f"{CALLED} replay ")
+    crashed, debug = crash_of_story(open_run(Path(summary.run)), card) if card else ([], "")
+    where = "that crash"
     if card and any(line.place for line in card.lines):
-        lines.append(f"  debug:     {CALLED} replay {shlex.quote(summary.run)} --debug")
-    if summary.valid is not True:
-        lines.append(f"  reproduce: {as_called(summary.command)}")
-    is_replayable = as_called(summary.command).startswith(f"{CALLED} replay ")
-    if summary.valid is False and (is_replayable or not summary.system):
-        lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
-    lines += how_to_accept(summary)
-    lines += accepted_lines(summary) if verbose else accepted_in_short([summary])
-    lines += allowed_lines(summary)
-    if summary.passed is not None:
-        passed = Summary.of(summary.passed).replace(system=summary.system)
-        lines.append(f"  what the {counted(passed.seeds, 'valid seed')} showed:")
-        lines += [*_tested(passed), *guarantee_lines([passed])]
-        lines += _went_through(passed, verbose=verbose)
-    elif summary.valid is True or verbose:
-        lines += _went_through(summary, verbose=verbose)
-    if summary.valid is not False or verbose or all_runs:
-        lines += account_lines(summary)
-    lines += _promise(summary, card, verbose=verbose)
-    if verbose:
-        lines += _counters(summary)
-        parts = [f"{name} {seconds:.1f} s" for name, seconds in summary.cpu_parts.items()]
-        lines += wrapped("  CPU time:  ", ", ".join(parts))
-    _print_lines([*lines, f"  report:    {summary.report}"])
+        debug, where = "--debug", "the wrong step"
+    lines: list[str] = [Verbatim(f"  reproduce: {command}")]
+    lines += (
+        [f"  debug:     add {debug} to stop the node at {where}"] if debug and is_replayable else []
+    )
+    if summary.valid is False and is_replayable:
+        lines.append("  shrink:    write shrink in place of replay to get a small regression test")
+    elif summary.valid is False and not summary.system:
+        lines.append(Verbatim(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}"))
+    return [Block(Need.EVIDENCE, crashed), Block(Need.ALWAYS, lines)]
+
+
+def _of_valid_seeds(summary: Summary, *, verbose: bool) -> list[str]:
+    if summary.passed is None:
+        return _went_through(summary, verbose=verbose) if summary.valid is True or verbose else []
+    passed = Summary.of(summary.passed).replace(system=summary.system)
+    return [
+        f"  what the {counted(passed.seeds, 'valid seed')} showed:",
+        *_tested(passed),
+        *guarantee_lines([passed]),
+        *_went_through(passed, verbose=verbose),
+    ]
 
 
 def _short_pass(summary: Summary) -> list[str]:
@@ -197,7 +238,7 @@ def _short_pass(summary: Summary) -> list[str]:
 
 def _print_lines(lines: Iterable[str]) -> None:
     is_grey = False
-    for line in lines:
+    for line in map(from_here, lines):
         is_grey = line.startswith(EXCUSED) or (is_grey and line[: len(EXCUSED)].isspace())
         if is_grey:  # the guard of the stream would escape the colour
             click.secho(printable(line), file=unguarded(sys.stdout), dim=True)
@@ -240,8 +281,8 @@ def account_lines(summary: Summary) -> list[str]:
     lines = wrapped("  runs:      ", heading)
     for group in summary.set_aside:
         lines += wrapped(f"  {group['runs']:>8,}   ", group_phrase(group))
-        if group["run"]:
-            lines.append(f"  {'':>8}   kept: {group['run']}")
+        if group["run"] not in ("", summary.run):
+            lines.append(Verbatim(f"  {'':>8}   kept: {group['run']}"))
     return lines
 
 
@@ -249,7 +290,7 @@ def print_finding(results: Mapping[str, Any]) -> None:
     """Print the verdict of a run or search with its findings, or with what it proved."""
     summary = Summary.of(results)
     lines = [_headline(summary), *_tested(summary), *finding_lines(summary)]
-    click.echo("\n".join([*lines, *guarantee_lines([summary])]))
+    _print_lines([*narrowed(lines), *guarantee_lines([summary])])
 
 
 def _tested(summary: Summary) -> list[str]:
@@ -261,22 +302,35 @@ def _tested(summary: Summary) -> list[str]:
 
 
 def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str = "") -> None:
-    """Print a job: first the parts that did not pass, and then the verdict of all together.
+    """Print a job: first the parts that did not pass, and then the verdict of all together. Of
+    several failures only the first is printed, so that it fits.
 
     `places` say what ran in each part, and `page` shows them all.
     """
-    for summary in sorted(summaries, key=lambda part: part.valid is not False):
-        if summary.valid is not True and "failed" not in summary:
-            print_summary(summary)
-            click.echo()
+    parts = [one for one in summaries if one.valid is not True and "failed" not in one]
+    if failed := [one for one in parts if one.valid is False]:
+        verdict = narrowed(_job_lines(summaries, places, page, with_reason=False))
+        blocks = _blocks(failed[0])[: -1 if page else None]  # the page links its report
+        most = FAILURE_LINES - len(verdict) - 1
+        _print_lines([*fitted(blocks, most, ", or give --verbose"), "", *verdict])
+        return
+    for summary in parts:
+        print_summary(summary)
+        click.echo()
     print_job_verdict(summaries, places, page)
 
 
 def print_job_verdict(summaries: Sequence[Summary], places: Sequence[str], page: str) -> None:
     """Print the last lines of a job, unless no part has come to a verdict."""
+    _print_lines(_job_lines(summaries, places, page))
+
+
+def _job_lines(
+    summaries: Sequence[Summary], places: Sequence[str], page: str, *, with_reason: bool = True
+) -> list[str]:
     runs = [summary for summary in summaries if "failed" not in summary]
     if not runs:
-        return
+        return []
     job = job_of(summaries, places)
     where = ", then ".join(places)
     if (
@@ -291,9 +345,8 @@ def print_job_verdict(summaries: Sequence[Summary], places: Sequence[str], page:
     lines += [f"  {line}" for line in guarantee_table(job_guarantees(summaries, places))]
     lines += wrapped("  rollback:  ", rollbacks_phrase(runs))
     if job.valid is not True:
-        lines += wrapped("  why:       ", job.reason.partition("\n")[0])
-        _print_lines([*lines, f"  report:    {page}"] if page else lines)
-        return
+        lines += wrapped("  why:       ", job.reason.partition("\n")[0] if with_reason else "")
+        return narrowed([*lines, Verbatim(f"  report:    {page}")] if page else lines)
     keys, gaps = keys_and_gaps(runs)
     lines += wrapped("  keys:      ", keys)
     lines += wrapped("  faults:    ", faults_phrase(runs))
@@ -303,8 +356,8 @@ def print_job_verdict(summaries: Sequence[Summary], places: Sequence[str], page:
     lines += [line for one in runs for line in allowed_lines(one)]
     lines += _promise(runs[0], verbose=False)
     lines += [line for one in runs[1:] for line in _limits(one) if line not in lines]
-    lines += [f"  report:    {page}"] if page else []
-    _print_lines(lines)
+    lines += wrapped("  words:     ", explained(runs[0].workload, runs[0].system))
+    return [*lines, f"  report:    {page}"] if page else lines
 
 
 def guarantee_lines(results: Iterable[Mapping[str, Any]]) -> list[str]:
@@ -314,55 +367,8 @@ def guarantee_lines(results: Iterable[Mapping[str, Any]]) -> list[str]:
     return [f"  {line}" for line in guarantee_table(guarantees(results))]
 
 
-def finding_lines(results: Mapping[str, Any]) -> list[str]:
-    """Return the first finding of each kind, wrapped, with the number of others like it."""
-    results = RunResult.of(results)
-    kinds = shown_kinds(results) if results.valid is False else []
-    kinds = kinds or alike(results.evidence)
-    excused = [kind for one in incidents(kinds) if one.is_accepted for kind in one.consequences]
-    kinds = [kind for kind in kinds if _matters(kind.first, results) and kind not in excused]
-    followers = [kind for kind in kinds if kind.first.follows]
-    kinds = [kind for kind in kinds if not kind.first.follows]
-    lines = []
-    causes = sum(is_cause(kind.first) for kind in kinds) if results.valid is False else 0
-    shown = max(FINDINGS_SHOWN, min(causes, CAUSES_SHOWN))
-    for kind in kinds[:shown]:
-        checker = kind.first["checker"]
-        text = ("" if checker == STIMULI else f"{checker}: ") + summary_of(kind.first)
-        text += f"; {where}" if (where := where_it_showed(kind.first)) else ""
-        if kind.others:
-            cap = f"; {CAPPED}" if is_capped(results, checker) else ""
-            text += f" (and {len(kind.others):,} more like it{cap})"
-        if is_cause(kind.first):
-            lines += wrapped("  broken:    ", kind.first.meaning)
-        text += f"; {kind.first.advice}" if kind.first.advice and is_cause(kind.first) else ""
-        lines += wrapped("  ! ", text)
-    if followers:
-        lines.append(f"  ! with {counted(len(followers), 'consequence')} in the report")
-    if more := len(kinds[shown:]):
-        lines.append(f"  ! and {counted(more, 'more kind')} of finding in the report")
-    if results.valid is False:
-        lines += _broken_checkers(results)
-    return lines
-
-
-def _matters(found: Finding, results: RunResult) -> bool:
-    """Return whether a finding has a part in the verdict. Accepted causes are listed apart."""
-    return not found.is_accepted and (results.valid is False or not found.is_consequence)
-
-
-def _broken_checkers(results: RunResult) -> list[str]:
-    """Return why checkers could not judge an invalid run, which may thus have further causes."""
-    lines = []
-    for name, checker in results.checkers.items():
-        for found in map(Finding.of, checker.evidence[:1]):
-            if checker.valid == "unknown" and found.blocks_pass and not found.invariant:
-                lines += wrapped("  ! ", f"{name}: {summary_of(found)}")
-    return lines
-
-
 def _counters(summary: Summary) -> list[str]:
-    """Return the totals of a run or search, and the coverage of a search."""
+    """Return the totals of a run or search, its coverage and its processor time."""
     scope = f"all {summary.seeds:,} seeds" if summary.seeds_with and summary.seeds > 1 else ""
     lines = [f"  counted in {scope or f'seed {summary.seed}'}:"]
     lines += [f"  {amount:>8}  {label}" for amount, label in totals(summary)]
@@ -372,7 +378,8 @@ def _counters(summary: Summary) -> list[str]:
         if summary.system:  # the kinds of cells are named after the reference cluster
             reached = f"{counted(sum(summary.cells.values()), 'state')} of the nodes"
         lines.append(f"  coverage:  {reached}; {summary.coverage}")
-    return lines
+    parts = [f"{name} {seconds:.1f} s" for name, seconds in summary.cpu_parts.items()]
+    return lines + wrapped("  CPU time:  ", ", ".join(parts))
 
 
 def _first_card(summary: Summary) -> Card | None:
@@ -397,7 +404,7 @@ def _unsynced_files(summary: Summary, card: Card | None, field: str = UNSYNCED) 
     if card and (card.subject or card.node):
         return card.zeros if field == ZEROS else card.unsynced
     firsts = [kind.first for kind in alike(summary.evidence)[:FINDINGS_SHOWN]]
-    return [path for found in firsts if _matters(found, summary) for path in found.get(field, ())]
+    return [path for found in firsts if matters(found, summary) for path in found.get(field, ())]
 
 
 def _not_fsynced(files: Mapping[str, int]) -> list[str]:
@@ -484,7 +491,7 @@ def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> lis
                 evidence = open_run(Path(group["run"])).read_results().evidence
                 lines += [f"  {'':>8}    {summary_of(found)}" for found in evidence[:1]]
             if group["run"] not in ("", shown_run):
-                lines.append(f"  {'':>8}    kept: {group['run']}")
+                lines.append(Verbatim(f"  {'':>8}    kept: {group['run']}"))
     if more := len(groups) - shown.total():
         lines.append(f"  {'':>8}  and {counted(more, 'more cause')}")
     return lines

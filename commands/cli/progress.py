@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from typing import Final, TextIO
 
 from commands.campaign.run.progress import Progress, Silent
-from commands.campaign.run.stages import PROGRESS_THREAD
+from commands.campaign.run.sign_of_life import PROGRESS_THREAD, shown_otherwise
 from commands.cli.terminal import guarded_streams, unguarded
 from harness.history.shown import printable
 
@@ -136,7 +136,7 @@ def _rich(what: str, total: int, unit: str) -> Iterator[Progress]:
     )
     threads = {*threading.enumerate()}
     # The bar takes over both streams, to print above itself.
-    with Bar(*columns, console=console) as bar, guarded_streams():
+    with Bar(*columns, console=console) as bar, guarded_streams(), shown_otherwise():
         for thread in {*threading.enumerate()} - threads:
             thread.name = PROGRESS_THREAD
         task = bar.add_task(printable(what), total=total or None, note="")

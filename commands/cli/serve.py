@@ -13,7 +13,7 @@ from harness.errors import UserMistake
 HOST = "127.0.0.1"
 
 
-@click.command(name="serve", cls=Command, example="serve")
+@click.command(name="serve", cls=Command, example="serve", may_be_silent=True)
 @store_option
 @click.option(
     "--port",

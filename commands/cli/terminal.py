@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, TextIO
 
+from commands.campaign.run.sign_of_life import SILENCE
 from harness.history.shown import printable
 
 
@@ -27,6 +28,7 @@ class _Guarded:
         return getattr(self.stream, name)
 
     def write(self, text: str) -> int:
+        SILENCE.end()
         self.stream.write(printable(text.replace("\r\n", "\n")))
         return len(text)
 

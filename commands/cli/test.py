@@ -21,6 +21,7 @@ _ROOT = Path(__file__).resolve().parents[2]
     name="test",
     context_settings={"ignore_unknown_options": True},
     cls=Command,
+    may_be_silent=True,
     example="test --quick",
 )
 @click.option("--quick", is_flag=True, help="Skip tests that are slow or start real processes.")

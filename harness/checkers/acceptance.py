@@ -26,7 +26,7 @@ from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.read_back import end_of_faults
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.wrong_answers import WrongAnswers
-from harness.checkers.signature import NOT_STORED, Cause, cause_in, rough_cause_in
+from harness.checkers.signature import NOT_STORED, Cause, cause_in, earlier_causes_in
 from harness.checkers.traits import Traits
 
 __all__ = ["EVERY_CAUSE", "MASKED", "Acceptance", "Sighting", "is_covered"]
@@ -98,8 +98,10 @@ class Acceptance(msgspec.Struct, frozen=True):
         return [*dict.fromkeys(sightings)]
 
     def _sighting(self, found: Finding, faults: FaultsBefore | None) -> Sighting:
-        signature, rough = cause_in(found).signature, rough_cause_in(found).signature
         before, to_blame = faults.of(found) if faults else (frozenset[str](), frozenset[str]())
+        signature = cause_in(found).signature
+        earlier = [one.signature for one in earlier_causes_in(found)]
+        rough = next((one for one in earlier if self._covering(one, before)), earlier[0])
         if found.is_stuck:
             # What a look has seen must not change the verdict, so an entry need not name it.
             plain = self._sighting(found.replace(is_stuck=False, signed_place=""), faults)

@@ -21,7 +21,7 @@ the cause.
 """
 
 
-_CRASH_TEXTS = {"kill": "a kill", "power": "a power loss", "error": "a failure", "stall": "a stall"}
+_CRASH_TEXTS = {"kill": "a kill", "power": "a power loss", "error": "a failure", "stall": "a pause"}
 _FATAL_ACTIONS = ("kill", "power")
 _EXTERNAL_CAUSES = (*_FATAL_ACTIONS, "error")
 """Causes of an exit that come from outside the node, unlike a halt or a clean stop."""

@@ -9,6 +9,7 @@ from cluster.backtraces import Crash
 from cluster.telling_line import CAUGHT, is_error
 from cluster.trace import Backtrace, Event, ExitExcused, Started, Stopped
 from harness.checkers.signature import signed_fields
+from harness.log_gist import gist
 
 _BY_ITSELF: Final = ("error", "halt")
 _SIGNALLED: Final = 128
@@ -41,11 +42,12 @@ class ExitSigner:
     def words(self, ending: Stopped) -> str:
         """Return the telling line of this exit, and the root of its error if that is another."""
         crash = self._crashes.get((ending.node, ending.incarnation))
+        message = gist(ending.message)
         if caught := _caught_in(crash):
-            return ending.message + caught
+            return message + gist(caught)
         if not crash or crash.error.rpartition(": ")[2] in ending.message:
-            return ending.message
-        return f"{ending.message} (caused by {crash.error})"
+            return message
+        return f"{message} (caused by {gist(crash.error)})"
 
     def fields(self, ending: Stopped) -> dict[str, Any]:
         """Return the fields that sign a finding about this exit."""

@@ -23,7 +23,11 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     guarantee: str = ""
     """The words of the tick that it takes away, unless that is its checker's only one."""
     advice: str = ""
-    """Of a wait in vain: the option with which Reprise waits longer."""
+    """Of a wait in vain: the option with which Reprise waits longer. For a node that does not
+    recover it is shown only if that was still getting on, see `reports.node_past`.
+    """
+    logged: str = ""
+    """The line of a log, if `what` has only its gist."""
 
     # With `checker` these make the signature, see `harness.checkers.signature`.
     invariant: str = ""
@@ -38,6 +42,8 @@ class Finding(Record, upgrades=FINDING_UPGRADES):
     """What the signature has in place of `message`: the root of a chain of errors without random
     tokens, or the assert of a rule.
     """
+    former_message: str = ""
+    """Of a long message: what the signatures of 0.1.0 had of it, unless that is the rough one."""
     signed_place: str = ""
     """The function of the program in which that error arose, or in which a node `is_stuck`."""
 

@@ -17,10 +17,11 @@ import msgspec
 
 from cluster.backtraces import Crash
 from cluster.crash_points import ALL_POINTS, point_phrase
-from cluster.telling_line import rough_line, signed_message, without_particulars
+from cluster.telling_line import rough_line, signed_message, whole_message, without_particulars
 from harness.checkers.finding import Finding
 from harness.checkers.invariant_names import CODES, name_of
 from harness.checkers.masked_signatures import reads_as
+from harness.log_gist import reason_in
 
 UNNAMED: Final = "violation"
 """The anomaly of a finding that names no rule."""
@@ -67,7 +68,10 @@ class Cause(msgspec.Struct, frozen=True):
         an earlier release, which stored no messages.
         """
         other = cause_in(found)
-        alike = (("", ""), (other.message, other.place), (rough_cause_in(found).message, ""))
+        alike = [
+            ("", ""),
+            *((one.message, one.place) for one in (other, *earlier_causes_in(found))),
+        ]
         return (
             self.checker == other.checker
             and self.anomaly in (other.anomaly, found.invariant)
@@ -101,8 +105,12 @@ def signed_fields(line: str, crash: Crash | None, nodes: Collection[str]) -> dic
     """Return the fields that sign a finding with a program's `line`, and the `crash` behind it."""
     error, place = crash or (line, "")
     fields = {"message": without_particulars(rough_line(line, crash), nodes)}
-    if (message := signed_message(error, nodes)) != fields["message"]:
+    former = signed_message(error, nodes)
+    message = reason_in(whole_message(error, nodes)) if " ... " in former else former
+    if message != fields["message"]:
         fields["signed_message"] = message
+    if message != former and (place or former != fields["message"]):
+        fields["former_message"] = former
     return {**fields, "signed_place": place} if place else fields
 
 
@@ -118,6 +126,13 @@ def cause_in(fields: Mapping[str, Any]) -> Cause:
     rough = rough_cause_in(found)
     message = found.signed_message or rough.message
     return msgspec.structs.replace(rough, message=message, place=found.signed_place)
+
+
+def earlier_causes_in(fields: Mapping[str, Any]) -> list[Cause]:
+    """Return the cause of one finding as earlier releases have signed it, the latest first."""
+    former = Finding.of(fields).former_message
+    later = [msgspec.structs.replace(cause_in(fields), message=former)] if former else []
+    return [*later, rough_cause_in(fields)]
 
 
 def rough_cause_in(fields: Mapping[str, Any]) -> Cause:

@@ -22,12 +22,12 @@ from harness.run_result import RunResult
 Lack = Literal[
     "it did not pass with its data read back",
     "an accepted cause may hide it",
-    "its rule was not evaluated",
+    "the check that had failed was not reached",
     "its faults did not strike",
 ]
 UNPROVEN: Final = "it did not pass with its data read back"
 MAY_BE_HIDDEN: Final = "an accepted cause may hide it"
-NO_RULE: Final = "its rule was not evaluated"
+NO_RULE: Final = "the check that had failed was not reached"
 NO_FAULTS: Final = "its faults did not strike"
 _FIRST_FACT: Final = re.compile(r"\{(\w+)")
 

@@ -19,6 +19,7 @@ from harness.checkers.checker import Verdict
 from harness.checkers.exits import exit_that_keeps_down
 from harness.checkers.finding import Finding
 from harness.checkers.run.circumstances import UNSYNCED, ZEROS
+from harness.checkers.run.recovery import longer_wait
 from harness.checkers.traits import Traits
 from harness.records.explanation import Frame
 
@@ -31,7 +32,6 @@ _QUIET_NS: Final = 1_000_000_000
 _TICK_NS: Final = 20_000_000
 _USER: Final = "/"
 _LIBRARY: Final = re.compile(r"-packages/([^/]+)")
-_RECOVERY_ADVICE: Final = "if your program may take longer, raise recovery_timeout_s"
 
 
 class SeenThread(msgspec.Struct, frozen=True, kw_only=True):
@@ -86,14 +86,14 @@ def with_waits(
         is_unserved = traits.promise in ("recovery", "progress") and not found.event
         if not (found.advice or is_unserved) or exit_that_keeps_down(trace, found.node, at_ns):
             return found
+        if not found.advice and "_timeout_s" not in found.what:
+            found = found.replace(advice=longer_wait())
         waits = [wait for one in _nearest(seen, at_ns, trace) for wait in waits_of(one, trace)]
         waits = [one for one in waits if not one.dead or one.dead.quiet_since_ns <= at_ns]
         if not waits:
             return found
         waits.sort(key=lambda wait: (not wait.is_stuck, wait.node != found.node))
         fields = {**found, WAITS: msgspec.to_builtins(waits)}
-        if not found.advice and "_timeout_s" not in found.what:
-            fields["advice"] = _RECOVERY_ADVICE
         if waits[0].is_stuck:
             fields = {name: fields[name] for name in fields if name not in (UNSYNCED, ZEROS)}
             fields |= {"is_stuck": True, **_signed(found, waits[0].frames)}

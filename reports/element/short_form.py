@@ -1,7 +1,9 @@
 """The story of a card in a few lines, for the terminal."""
 
+import textwrap
 from typing import Final
 
+from reports.code_places import CALLED_IN
 from reports.element.steps import BEFORE_THE_END, DEAD_WAIT, LOG, MESSAGE, STALL, STUCK, WAIT, WRITE
 from reports.finding_operations import SOURCE
 from reports.findings import Card, Line
@@ -11,7 +13,8 @@ STEPS_MAX: Final = 3
 """For the reference cluster, whose steps have a second line each."""
 _STUCK_MAX: Final = 2
 _CALLS_MAX: Final = 3
-_TEXT_MAX: Final = 120
+_WIDTH: Final = 98
+"""The terminal indents these lines by two more."""
 _OUTCOMES: Final = ("ok", "info", "fail")
 
 
@@ -66,7 +69,7 @@ def _most_telling(all_lines: list[Line], card: Card, count: int) -> list[Line]:
             if len(same) == 2:
                 distance_us = min(abs(one.at_us - fault.at_us) for one in same)
             return (1 if line.who == fault.who else 2), distance_us
-        return (2 if line.sign in ("stopped", *_OUTCOMES) else 3), distance_us
+        return (2 if line.sign in ("stopped", "exited", *_OUTCOMES) else 3), distance_us
 
     kept = {*map(id, sorted(lines, key=rank)[:count])}
     return [line for line in lines if id(line) in kept]
@@ -87,9 +90,17 @@ def _told(name: str, shown: list[Line], card: Card) -> list[str]:
     told = [f"{name} ({len(shown)} of {len(card.lines)} lines of the report)"]
     for line in shown:
         start = f"{line.at_us / 1e6:8.3f} s  {line.who or 'network':<{width}}  "
-        first, *more = _rows(line)
-        told += [start + _cut(first), *(" " * len(start) + _cut(row) for row in more)]
+        rows = _fitted_rows(line, _WIDTH - len(start))
+        told += [(" " * len(start) if at else start) + row for at, row in enumerate(rows)]
     return told
+
+
+def _fitted_rows(line: Line, room: int) -> list[str]:
+    """The wrong step and the place of a stuck thread are worth a second line each."""
+    rows = [row.partition(CALLED_IN)[0] if len(row) > room else row for row in _rows(line)]
+    if line.here or line.sign in (STUCK, DEAD_WAIT):
+        return [part for row in rows for part in textwrap.wrap(_cut(row, 3 * room // 2), room)]
+    return [_cut(row, room) for row in rows]
 
 
 def _rows(line: Line) -> list[str]:
@@ -104,7 +115,7 @@ def _deed(line: Line) -> tuple[str, str]:
     return line.who, line.text.partition("; ")[0]
 
 
-def _cut(text: str) -> str:
+def _cut(text: str, room: int) -> str:
     """Leave out the middle, because the end tells the fate of a write."""
-    text, half = " ".join(text.split()), _TEXT_MAX // 2
-    return text if len(text) <= _TEXT_MAX else f"{text[:half]}…{text[-half:]}"
+    text, half = " ".join(text.split()), (room - 1) // 2
+    return text if len(text) <= room else f"{text[:half]}…{text[-half:]}"

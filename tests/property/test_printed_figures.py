@@ -25,6 +25,7 @@ pytestmark = pytest.mark.slow
 MS = 1_000_000
 NODES = st.sampled_from(["n1", "n2", "n3"])
 CRASHES = {"kill", "power loss"}
+STALL = "pause at a crash point"
 CAN_MAKE = {
     "none": set(),
     "kill": {"kill"},
@@ -35,12 +36,13 @@ CAN_MAKE = {
     "drifting-clock": {"drifting clock"},
     "bad-link": {"bad link"},
     "disk": {"failing disk", "disk without space", "slow disk", "power loss"},
-    "crash-replay": {*CRASHES, "stall", "failure of the store"},
+    "crash-replay": {*CRASHES, STALL, "failure of the store"},
     "arm": {"kill"},
 }
 """Nemesis or exact fault -> the nouns that a run with it may list."""
 SINGULAR = {
     "power losses": "power loss",
+    "pauses at crash points": STALL,
     "cuts of the clients": "cut of the clients",
     "disks without space": "disk without space",
     "failures of the store": "failure of the store",
@@ -114,7 +116,7 @@ def counted_faults(stored):
         if type(event) is Stopped and event.cause in ("kill", "power"):
             counts["kill" if event.cause == "kill" else "power loss"] += 1
         elif type(event) is HitPoint:
-            nouns = {"stall": "stall", "error": "failure of the store"}
+            nouns = {"stall": STALL, "error": "failure of the store"}
             nouns |= {"kill": "kill at a point", "power": "power loss at a point"}
             counts[nouns[event.action]] += 1
         elif type(event) is Fault and event.action in OF_ACTIONS and event.target:
@@ -206,8 +208,8 @@ def counted_figures(stored):
     rollbacks = len({halt.index for halt in halts})
     return {
         r"snapshot N kills?, and N entr": [sum(map(bool, replays)), sum(replays)],
-        r"equal epoch changed nothing N of N": [epochs[True]] * 2,
-        r"older epoch changed nothing N of N": [epochs[False]] * 2,
+        r"equal epoch changed nothing N replay": [epochs[True]],
+        r"older epoch changed nothing N replay": [epochs[False]],
         r"replica N of N, at N replicas?; N again": [
             rollbacks,
             rollbacks,

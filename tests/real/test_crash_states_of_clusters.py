@@ -61,7 +61,7 @@ def test_an_exploration_counts_its_states_and_keeps_none_that_pass(tmp_path):
     assert done.stdout.startswith("VALID but thin"), done.stdout + done.stderr
     counts = json.loads(done.stdout.splitlines()[-1])["crash_states"]
     assert (counts["states"], counts["unknown"], counts["gaps"]) == (6, 0, [])
-    assert f"of {counts['kinds']} kinds of crash, in 6 states of 1 recording" in done.stdout
+    assert f"of {counts['kinds']} kinds of file operation, in 6 states of 1" in done.stdout
     assert not [*temporary.glob("reprise-state-*"), *tmp_path.glob("store/*/*/state")]
 
 

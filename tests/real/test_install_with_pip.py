@@ -1,14 +1,18 @@
 """The command of docs/install.md that installs with pip, from a repository on this machine."""
 
+import json
 import re
 import shlex
 import shutil
 import subprocess
 import sys
+import sysconfig
 import venv
 from pathlib import Path
 
 import pytest
+
+from harness.version import VERSION
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("installations")]
 
@@ -16,7 +20,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def test_pip_installs_the_package_from_a_repository(tmp_path: Path) -> None:
-    """Its dependencies are left out, because they take minutes."""
+    """Its dependencies are left out, because they take minutes. It knows its commit."""
     [typed] = re.findall(r"`(pip install .*?)`", (ROOT / "docs" / "install.md").read_text())
     source = tmp_path / "source"
     shutil.copytree(ROOT, source, ignore=shutil.ignore_patterns(".*", "__pycache__", "store"))
@@ -30,4 +34,13 @@ def test_pip_installs_the_package_from_a_repository(tmp_path: Path) -> None:
     done = subprocess.run([*pip, *words, "--no-deps"], capture_output=True, text=True, check=False)
 
     assert done.returncode == 0, done.stderr
-    assert (tmp_path / "venv" / "bin" / "reprise").is_file()
+    [site] = tmp_path.glob("venv/lib/*/site-packages")
+    (site / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
+    program = tmp_path / "venv" / "bin" / "reprise"
+    commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=source, text=True).strip()
+    release = f"{VERSION} (commit {commit[:7]})"
+    assert subprocess.check_output([program, "--version"], text=True) == f"reprise {release}\n"
+    subprocess.run([program, "run", "set", "--seed", "1", "--quiet"], cwd=tmp_path, check=True)
+    results = json.loads((tmp_path / "store/latest/results.json").read_text())
+    assert (results["release"], results["commit"]["id"]) == (release, commit)
+    assert release in (tmp_path / "store/latest/report.html").read_text()

@@ -90,5 +90,5 @@ def test_without_mounted_disks_the_ticks_say_what_was_taken_on_trust(variable, t
     code, output = run(tmp_path, **{variable: "/nowhere"})
 
     assert code == 0, output
-    assert "1 of 1; 1 replay of any epoch taken on trust" in output
+    assert "1 replay; 1 replay of any epoch taken on trust" in output
     assert "the fsyncs of 2 writes taken on trust" in output

@@ -5,7 +5,6 @@ The load only writes keys and no nemesis runs, so all that a verdict rests on wa
 
 import json
 import re
-import shlex
 from pathlib import Path
 
 import pytest
@@ -55,14 +54,14 @@ def test_the_correct_cluster_earns_every_tick(job):
 @pytest.mark.long("variants", gate=["local"])
 @pytest.mark.parametrize("world", ["local", "docker", "ssh"])
 def test_real_nodes_show_the_bug_of_the_original_rules(job):
-    """The command that they print shrinks it."""
+    """The command on the job's page shrinks it."""
     code, text, real = job("--compat", "original")
 
     assert (code, real["valid"]) == (1, False)
     assert re.findall(r"✗ (.*?)  ", text) == ["replays of an older epoch changed nothing"]
-    _, *shrink = shlex.split(re.findall(r"shrink: +(.*)", text)[-1])
-    assert shrink == ["shrink", real["run"]]
+    shrink = ["shrink", real["run"]]
     name = Path(real["run"]).name
-    assert f"reprise shrink registry/{name} " in Path(real["report"]).read_text()
+    for page in ("summary.html", "report.html"):
+        assert f"reprise shrink registry/{name} " in Path(real["run"], page).read_text()
     if real["world"] == "local":
         assert main([*shrink, "--jobs", "1", "--quiet"]) == 0

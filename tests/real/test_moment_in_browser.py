@@ -55,6 +55,7 @@ def tab(require: Callable[[str, str], str], report: Path) -> Iterator[Page]:
 def page(tab: Page) -> Iterator[Page]:
     """The shared page at its finding, without a filter."""
     tab.evaluate("document.activeElement.blur()")
+    tab.evaluate("document.getElementById('replica-logs').open = true")
     follow(tab, "#text=")
     yield tab
     assert tab.problems == []
@@ -115,6 +116,18 @@ def test_a_click_on_a_kill_in_the_story_shows_what_will_be_replayed(page: Page) 
         )
     ]
     assert page.evaluate(f"document.querySelector('{N1}').getClientRects()[0].bottom < innerHeight")
+
+
+@pytest.mark.parametrize("size", [(1280, 720), (390, 660)])
+def test_the_bar_takes_at_most_a_fifth_of_the_window(require, report, size) -> None:
+    """Only the reader opens the Raft logs."""
+    with Browser(require("chromium", "shows the size of the bar")) as browser:
+        page = browser.page(report, width=size[0], height=size[1])
+        follow(page, "#at=0.3")
+
+        assert (
+            0 < page.evaluate("document.getElementById('moment-bar').offsetHeight") <= size[1] / 5
+        )
 
 
 def test_a_chart_a_log_and_an_entry_each_move_the_others(page: Page) -> None:

@@ -74,17 +74,17 @@ def test_a_night_names_the_guarantee_the_commits_and_the_line_that_ran(tmp_path,
     with Browser(require("chromium", "shows the pages")) as browser:
         page = browser.page(folder / "index.html")
         text = page.evaluate("document.body.innerText")
-        assert text.index("“one seed”: synced writes survived") < text.index("rules of Raft")
+        assert text.index("were not kept safe (in “one seed”)") < text.index("rules of Raft")
         assert "<b>Tidy</b> with" in text
         assert "hunter2" not in text
         assert text.count("bool(entries) and hard_state") == 1, "all else is folded"
         marked = page.evaluate("document.querySelector('.changes .marked').textContent")
         assert "bool(entries) and hard_state" in marked
-        link = urlparse(page.evaluate("document.querySelector('.standing a').href"))
+        link = urlparse(page.evaluate("document.querySelector('.failures a').href"))
         assert Path(unquote(link.path)).is_relative_to(folder)
 
         page = browser.page(Path(unquote(link.path)))
-        anchor = page.evaluate("document.querySelector('.standing a').hash")
+        anchor = page.evaluate("document.querySelector('.failures a').hash")
         assert page.evaluate(f"document.querySelectorAll('{anchor}, #{link.fragment}').length") == 2
         page.evaluate("document.querySelector('.here .source summary').click()")
         assert "commit" in page.evaluate("document.querySelector('.here .marked').innerText")

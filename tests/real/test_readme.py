@@ -47,7 +47,7 @@ def test_the_public_bug_is_found_as_shown(
     code = main([*command.split(), "--quiet"])
 
     def steady(text: str) -> str:
-        text = re.sub(r"(?s)  story: .*?(?=  debug:)", "", text)  # it has the lines of the code
+        text = text.partition("  after:")[0]  # the page leaves out the rest
         # A folder's name ends with a number if another worker has stored its seed first.
         return re.sub(r"[\d.]+ s\b|\d{8}T[\d.]+Z(-\d+)?|\.\.\.|\S*reprise(?= )", "", text)
 

@@ -188,7 +188,7 @@ def test_a_server_that_serves_no_more_is_shown_where_it_waits(tmp_path, capsys, 
 
     assert STUCK in output
     assert "client.sendall(db.makefile" in output
-    assert "raise recovery_timeout_s" in output
+    assert "raise recovery_timeout_s" not in output
 
 
 @pytest.mark.long("variants")

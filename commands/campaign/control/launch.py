@@ -37,6 +37,7 @@ from commands.campaign.control.request import (
     shared_folders,
     sharing_mount,
 )
+from commands.campaign.run.sign_of_life import shown_otherwise
 from harness.errors import RunFailed, UserMistake
 from harness.manual import HOME
 
@@ -164,7 +165,10 @@ def _remove_unstarted(user: int) -> None:
 def _attend(command: Sequence[str], request: Request) -> int:
     """Run the container to its end. If this process is killed, the container's input ends."""
     # In a session of its own, Docker's client gets no Ctrl-C and goes on showing the output.
-    with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as client:
+    with (
+        shown_otherwise(),
+        subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as client,
+    ):
 
         def send(line: str) -> None:
             assert client.stdin is not None

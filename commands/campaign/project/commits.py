@@ -10,6 +10,7 @@ from pathlib import Path
 
 from commands.campaign.project.git import git_output
 from harness.manual import HOME, IN_CHECKOUT
+from harness.own_release import installed_commit
 from harness.records.changes import ChangedFiles
 from harness.records.night_evidence import Commit
 
@@ -56,6 +57,11 @@ def commit_of_checkout() -> Commit:
     except (OSError, subprocess.CalledProcessError):
         return Commit()
     return commit_in(HOME) if is_tracked else Commit()
+
+
+def own_commit() -> Commit:
+    """Return the commit of the reference cluster, also if Reprise was installed from a git URL."""
+    return commit_of_checkout() if IN_CHECKOUT else Commit(installed_commit())
 
 
 def commits_between(folder: Path, good: str, bad: Commit) -> list[ChangedFiles] | None:

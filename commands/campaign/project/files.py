@@ -12,7 +12,13 @@ from typing import Final
 
 REPRISE: Final = Path(__file__).resolve().parents[3]
 _OUR_NAMES: Final = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
-_OUR_MODULES: Final = ("reprise", "reprise.py", "reprise_child.py", "reprise_pytest.py")
+_OUR_MODULES: Final = (
+    "reprise",
+    "reprise.py",
+    "reprise_child.py",
+    "reprise_names.py",
+    "reprise_pytest.py",
+)
 OUR_PARTS: Final = (*_OUR_NAMES, *_OUR_MODULES)
 _OURS: Final = tuple(f"{REPRISE / name}/" for name in OUR_PARTS)
 _OF_THE_MACHINE: Final = (

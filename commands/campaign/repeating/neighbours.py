@@ -3,6 +3,11 @@
 A bug may add the very step at which its reproducer crashes a node. Code without the bug then passes
 without that crash, and so does code that only has another name for the file. So the same seed is
 run with the crash at each point nearby. One of these shows the bug behind its new name.
+
+At an operation on a disk, the neighbours are the steps that the failing run had not taken before
+its crash, and the same operation on each kind of file. The code must still use the file of the
+crash, and take a step that is new. At a named point they are its earlier passes, or else the other
+points with its prefix.
 """
 
 from __future__ import annotations

@@ -57,8 +57,10 @@ def failure_of(
 
 def other_release(run: RunFolder) -> str:
     """Return the version of Reprise that has made `run`; ``""`` if it is this one."""
-    made_by = run.read_results().code_version
-    return "" if made_by == environment()["code"] else made_by
+    results = run.read_results()
+    is_same = results.code_version == environment()["code"]
+    commit = results.release.partition(" ")[2]
+    return "" if is_same else f"{results.code_version} {commit}".strip()
 
 
 def replay(

@@ -20,8 +20,6 @@ RECOVERY: Final = "recovery and last reads"
 LAST_EPISODES: Final = f"the last episodes, {RECOVERY}"
 """In place of `RECOVERY` where episodes go on beyond the time limit."""
 CHECKERS: Final = "the checkers"
-PROGRESS_THREAD: Final = "progress"
-"""The name of the threads that do nothing but show progress."""
 
 
 class Stage(msgspec.Struct, frozen=True):

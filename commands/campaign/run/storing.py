@@ -8,8 +8,9 @@ import msgspec
 
 from cluster.command_name import stored_command
 from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.project.commits import commit_of_checkout, commit_of_system
+from commands.campaign.project.commits import commit_of_system, own_commit
 from commands.campaign.run.outcome import Finished, store_run
+from harness.own_release import release_words
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder
@@ -54,8 +55,10 @@ def store_finished(
         replayable=finished.replayable,
         is_cut_off=finished.results.is_cut_off,
     )
-    results = finished.results.replace(command=command, started=folder.start_time)
-    commit = commit_of_system(finished.scenario.system) if results.system else commit_of_checkout()
+    results = finished.results.replace(
+        command=command, started=folder.start_time, release=release_words()
+    )
+    commit = commit_of_system(finished.scenario.system) if results.system else own_commit()
     if commit.id:
         results = results.replace(commit=msgspec.to_builtins(commit))
     store_run(msgspec.structs.replace(finished, results=results), folder)

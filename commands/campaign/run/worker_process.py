@@ -29,7 +29,7 @@ from commands.campaign.project.extensions import registered_files, reload
 from commands.campaign.run.cutting_off import STOP_FLAG
 from commands.campaign.run.interrupts import deferring_interrupts
 from commands.campaign.run.process_note import ProcessNote, writing_note
-from commands.campaign.run.stages import PROGRESS_THREAD
+from commands.campaign.run.sign_of_life import PROGRESS_THREAD
 from harness.errors import HarnessError, RunFailed
 
 _CLEANUP_S: Final = 20.0

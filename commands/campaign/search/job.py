@@ -60,6 +60,7 @@ _SHOWN = (
     "command",
     "started",
     "commit",
+    "release",
     "bug",
     "compat",
     "system",

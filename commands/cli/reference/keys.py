@@ -91,7 +91,10 @@ def bootstrap(nodes: dict[str, tuple[str, int]], key_file: Path | None) -> int:
 @_nodes
 @key_file_option
 def rotate(purpose: str, nodes: dict[str, tuple[str, int]], key_file: Path | None) -> int:
-    """Create a new data key for PURPOSE: storage (values) or raft (log entries)."""
+    """Create a new data key for PURPOSE: storage (values) or raft (log entries).
+
+    A node that is started with --rotate-on-start replaces both once, as soon as it leads.
+    """
     present = _ask(nodes, "GetSidecarState", {})
     if present.status != "ok":
         return _print_reply(present, "")
@@ -103,14 +106,21 @@ def rotate(purpose: str, nodes: dict[str, tuple[str, int]], key_file: Path | Non
 @command.command(name="encrypt-values", example="keys encrypt-values --nodes n1=127.0.0.1:7000")
 @_nodes
 def encrypt_values(nodes: dict[str, tuple[str, int]]) -> int:
-    """Store every value written from now on in an encrypted envelope. There is no way back."""
+    """Store every value written from now on in an encrypted envelope. There is no way back.
+
+    Nothing changes unless every member answers and has a key. Earlier values stay in cleartext.
+    """
     return _change(nodes, "EnableStorageEnvelope", {}, "new values are encrypted")
 
 
 @command.command(name="encrypt-log", example="keys encrypt-log --nodes n1=127.0.0.1:7000")
 @_nodes
 def encrypt_log(nodes: dict[str, tuple[str, int]]) -> int:
-    """Encrypt every log entry from now on. There is no way back."""
+    """Encrypt every log entry from now on. There is no way back.
+
+    Nothing changes unless every member answers and has a key, and there is one Raft group. Earlier
+    entries stay in cleartext.
+    """
     return _change(nodes, "EnableRaftEnvelope", {}, "new log entries are encrypted")
 
 
@@ -122,8 +132,14 @@ def encrypt_log(nodes: dict[str, tuple[str, int]]) -> int:
 def protect(key_file: Path, name: str) -> int:
     """Let a key service encrypt the key in KEY_FILE; create a key if there is no such file.
 
-    The service speaks Vault's transit protocol; VAULT_ADDR and VAULT_TOKEN say where it is. Nodes
-    need both when they start.
+    The service speaks Vault's transit protocol; VAULT_ADDR and VAULT_TOKEN say where it is, and
+    VAULT_CACERT and VAULT_NAMESPACE work as in Vault. A node asks it once, when it starts.
+
+    Set it up with: vault secrets enable transit && vault write -f transit/keys/reprise
+
+    This command needs a token that may encrypt and decrypt with that key; nodes and other commands
+    only decrypt. After a rotation in Vault the file still opens, but repeat this command before you
+    raise min_decryption_version.
     """
     from cluster.reference.encryption.aes_gcm import KEY_BYTES
     from cluster.reference.node.key_file import read_key_file

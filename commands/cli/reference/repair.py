@@ -43,7 +43,11 @@ def command() -> None:
 @key_file_option
 @_YES
 def skip_entry(data_dir: Path, index: int, reason: str, key_file: Path | None, yes: bool) -> int:
-    """Skip a committed entry that halts every replica. Run it on each of them."""
+    """Skip a committed entry that halts every replica. Run it on each of them.
+
+    They exit with code 78 there. An entry that only one replica cannot apply is never skipped:
+    remove the cause, such as a full disk or a missing key, and start the node.
+    """
     from cluster.reference.node.repair import plan_skip
 
     def plan(disk: Any) -> Any:
@@ -61,7 +65,10 @@ def skip_entry(data_dir: Path, index: int, reason: str, key_file: Path | None, y
 )
 @_YES
 def set_epoch(data_dir: Path, epoch: int | None, yes: bool) -> int:
-    """Replace a lost or old keys.json from the node's own store, with unused epochs."""
+    """Replace a lost or old keys.json from the node's own store, with unused epochs.
+
+    Use it if the node refuses to start, with exit code 1 and LocalEpochRollback.
+    """
     from cluster.reference.node.repair import plan_epoch
 
     return _repair(data_dir, lambda disk: plan_epoch(disk, epoch, time.time_ns()), yes=yes)

@@ -17,6 +17,7 @@ from harness.checkers.exits import ExitSigner, excused_exits, message_of
 from harness.checkers.run.rejoin import broken_at
 from harness.checkers.signature import error_and_place, signed_fields
 from harness.checkers.traits import Traits
+from harness.log_gist import gist
 
 _Fields = dict[str, Any]
 _Process = tuple[str, int]
@@ -52,7 +53,7 @@ class LoggedErrors:
         dying: dict[_Process, _Fields] = {}
         previous: dict[_Process, _Fields] = {}
         for one, own in _completed(lines, endings):
-            process, what = (one.node, one.incarnation), f"{one.node} logged: {one.line}"
+            process, words = (one.node, one.incarnation), logged_words(one)
             earlier = previous.get(process)
             follows = earlier and follows_from(own["message"], earlier["message"])
             signed = previous[process] = earlier if earlier and follows else own
@@ -63,7 +64,15 @@ class LoggedErrors:
             if process in dying and process in excused:
                 continue
             signed = dying.get(process, signed)
-            yield finding(self.name, "no-unexpected-failure", what, one, **signed)
+            what = f"{one.node} logged: {words}"
+            whole = {} if words == one.line else {"logged": one.line}
+            yield finding(self.name, "no-unexpected-failure", what, one, **signed, **whole)
+
+
+def logged_words(event: Logged) -> str:
+    """Return the gist of a line. The event has only a part of a long one, beside its `error`."""
+    is_whole_line = event.line.removeprefix("...") in event.error
+    return gist(event.error if is_whole_line else event.line)
 
 
 def _with_crashes(trace: Sequence[Event]) -> Iterator[tuple[Logged, Crash | None]]:

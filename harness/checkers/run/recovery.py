@@ -67,13 +67,17 @@ class Recovery:
                 f"{errors[-1]}"
             )
         slow = bool(errors) and errors[-1].startswith(TIMEOUT)
-        hint = f" (a slow system needs a longer {'final' if slow else 'recovery'}_timeout_s)"
         if what:
-            what += hint if slow else ""
+            what += " (a slow system needs a longer final_timeout_s)" if slow else ""
             return obstructed(self.name, verdict.facts, what)
         last = f"; the last error: {errors[-1]}" if errors else ""
+        advice = longer_wait(f"{'final' if slow else 'recovery'}_timeout_s")
         evidence = [
-            {**found, "what": f"did not recover after the last fault: {found['what']}{last}{hint}"}
+            {
+                **found,
+                "what": f"did not recover after the last fault: {found['what']}{last}",
+                "advice": advice,
+            }
             for found in verdict.evidence
         ]
         return msgspec.structs.replace(verdict, evidence=evidence)
@@ -117,6 +121,11 @@ class LockAwareRecovery:
             "release got no answer; let recovery_timeout_s be longer than its lease"
         )
         return untested(self.name, verdict.facts, what)
+
+
+def longer_wait(option: str = "recovery_timeout_s") -> str:
+    """Return the `Finding.advice` for a wait that this `option` limits."""
+    return f"if your program may take longer, raise {option}"
 
 
 def _may_be_held(history: Sequence[Operation]) -> bool:

@@ -19,6 +19,7 @@ from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.signature import error_and_place
 from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, Operation
+from harness.log_gist import gist
 
 CANNOT_START = "it fails at every start"
 """The reason for a node that the run stopped waiting for before the limit."""
@@ -100,7 +101,7 @@ class Rejoin:
         signer = ExitSigner(run.trace, run.nodes)
         for one in run.trace:
             if isinstance(one, Stopped) and (one.node, one.incarnation) in errors:
-                what = f"{one.node} needed a repair: {one.message}"
+                what = f"{one.node} needed a repair: {gist(one.message)}"
                 if error := errors[one.node, one.incarnation]:
                     what = f"the repair of {one.node} failed: {error}"
                 yield finding(self.name, "cluster-recovers", what, one, **signer.fields(one))
@@ -122,7 +123,7 @@ class Rejoin:
                 before, now = signer.fields(exits[node, repair.incarnation]), signer.fields(ending)
                 is_same = error_and_place(before) == error_and_place(now)
                 if is_same and ending.incarnation > repair.incarnation:
-                    what = f"the repair did not help, and {node} stays down: {ending.message}"
+                    what = f"the repair did not help, and {node} stays down: {gist(ending.message)}"
                     yield finding(self.name, REPAIR_CURES, what, ending, stays_down=True, **now)
 
     def _problems(

@@ -17,6 +17,7 @@ from harness.checkers.evidence import concluded, finding
 from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Tick, Traits
 from harness.history.writes import may_have_written
+from harness.log_gist import gist
 
 
 class Disk(NamedTuple):
@@ -141,7 +142,7 @@ class Rollbacks:
         node, ending, rule = start.started.node, start.ending, self._disk.rule
         its_disk = f"its {self._disk.adjective} disk"
         if ending and not re.search(self._message, ending.message):
-            what = f"{node} ended on {its_disk} without {self._message!r}: {ending.message}"
+            what = f"{node} ended on {its_disk} without {self._message!r}: {gist(ending.message)}"
             return finding(self.name, rule, what, ending, message="it ends with other words")
         if ending and not self._message and (signal := _fault_signal(ending)):
             what = f"{node} must refuse {its_disk}, but crashed with {signal}: {_words(ending)}"

@@ -112,7 +112,7 @@ def test_causality_goes_across_keys(file, capsys) -> None:
 
     across = ["check", file(one_by_one(lines, keyed=True)), "--independent", "--model"]
     assert main([*across, "causal"]) == Exit.INVALID
-    assert "is in its causal past" in capsys.readouterr().out
+    assert "is in its causal past" in " ".join(capsys.readouterr().out.split())
     assert main([*across, "session-guarantees"]) == Exit.UNKNOWN
 
     counters = ['0 add ["a", 1]', '1 read ["a", 1]', '0 add ["b", 2]', '1 read ["b", 1]']

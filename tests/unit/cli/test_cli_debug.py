@@ -77,7 +77,7 @@ def test_a_failure_prints_its_last_steps_with_their_code(tmp_path, monkeypatch, 
     found = re.search(r"started \(start 2\).*\n +in \w+ \(node/recovery.py:(\d+)\)", printed)
     source = Path(recovery.__file__).read_text().splitlines()
     assert "_trace_start(" in source[int(found[1]) - 1]
-    assert re.search(r"debug: .* replay \S+ --debug\n", printed)
+    assert re.search(r"reproduce: .* replay \S+\n  debug: +add --debug to stop", printed)
 
 
 def test_an_exception_in_a_node_is_a_stored_failure(tmp_path, monkeypatch, capsys):

@@ -31,7 +31,7 @@ def test_a_failure_that_unsynced_files_can_explain_points_to_the_limits_of_the_d
     evidence = [{**found, "unsynced": files} for files in unsynced]
     rest = {"evidence": evidence, "world": world, "report": "", "command": "./reprise"}
     print_summary({"valid": valid, "facts": {"power_losses": 1}, **of_system, **about, **rest})
-    printed = capsys.readouterr().out
+    printed = " ".join(capsys.readouterr().out.split())
 
     assert ("syncfs and sync store nothing on a mounted disk: see Limits in" in printed) is named
     assert ("not fsynced at a power loss: log" in printed) is (unsynced == [["log"]])

@@ -75,7 +75,7 @@ def test_a_cause_of_a_killed_night_fails_the_next_although_its_runs_pass(tmp_pat
     for file in (night.index, night.summary, night.junit, night.results):
         assert "errors: torn" in file.read_text()
         assert "not seen tonight" in file.read_text()
-    assert "guarantee broken in “db” on an earlier night" in night.index.read_text()
+    assert "(in “db” on an earlier night)</a>" in night.index.read_text()
     assert "c0ffee1 (dirty)" in night.index.read_text()
 
 

@@ -38,9 +38,9 @@ def test_the_evidence_of_several_results_is_summed() -> None:
     )
 
     assert [" ".join(line.split()) for line in lines] == [
-        "✓ replays of an equal epoch changed nothing 3,344 of 3,344, older epochs included",
+        "✓ replays of an equal epoch changed nothing 3,344, older epochs included",
         "– rollbacks halted the replica not exercised",
-        "✓ synced writes survived 7 of 7, through 1 kill and 2 power losses",
+        "✓ synced writes survived 7, through 1 kill and 2 power losses",
     ]
 
 

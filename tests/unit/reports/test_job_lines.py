@@ -1,5 +1,8 @@
 """A failed job ticks only what its checkers can still vouch for."""
 
+import re
+from pathlib import Path
+
 import pytest
 
 from commands.campaign.judge.run_record import RunRecord
@@ -7,13 +10,18 @@ from commands.campaign.search.accounts import violations_of
 from harness.checkers.reference.durability.acknowledged import Durability
 from harness.checkers.reference.registry.checker import RegistryModel
 from harness.checkers.run.circumstances import UNSYNCED
-from harness.checkers.run.synced_writes import SyncedWrites
+from harness.checkers.run.node_agreement import AGREED, REPLAYS
+from harness.checkers.run.restores import RESTORED
+from harness.checkers.run.synced_writes import SURVIVED, SyncedWrites
+from harness.checkers.signature import Cause
 from harness.checkers.stored_traits import as_stored
 from harness.records.signs import signs_of
 from harness.run_result import Summary
+from reports.failure_words import failure_of
 from reports.job_lines import job_guarantees, job_standing
-from reports.standing import link_to_run
+from reports.standing import Breach, finding_of, link_to_run, standing_of
 
+ROOT = Path(__file__).parents[3]
 FACTS = {
     "replayed_equal_epochs": 1,
     "replayed_older_epochs": 1,
@@ -84,3 +92,34 @@ def test_a_store_that_has_lost_data_gets_no_tick_for_synced_writes(files, mark):
     facts = {"writes_before_power_losses": 5, "power_losses_of_majorities": 1}
 
     assert marks(Summary.of({"valid": False, "facts": facts, "checkers": checkers}))[0] == mark
+
+
+def test_a_broken_guarantee_says_what_went_wrong():
+    """The banner has no sentence of a pass, and the row keeps its place."""
+    standing = job_standing([failed(registry=[NO_HALT])], ["40 seeds"], str)
+
+    assert [*standing.failures.values()] == ["a rollback did not halt a replica (with 40 seeds)"]
+    assert standing.lines[2] == (NO_HALT["guarantee"], "broken: a rollback did not halt a replica")
+
+
+def test_a_cause_of_an_earlier_night_casts_no_doubt_on_valid_runs():
+    """It still has a line of its own."""
+    old = Breach(finding_of(Cause("agreement", "I6")), is_old=True)
+
+    lines = standing_of([failed().replace(valid=True)], [old]).lines
+
+    assert "".join(line.mark for line in lines) == "✓✓✓✓✗"
+
+
+def test_each_tick_that_can_be_broken_has_words_for_that():
+    """Those of this test only count, or have their words from the user."""
+    sources = [file for top in ("harness", "workloads") for file in (ROOT / top).rglob("*.py")]
+    words = {one for file in sources for one in re.findall(r'Tick\(\s*"(.*?)"', file.read_text())}
+    words |= {AGREED, REPLAYS, RESTORED, SURVIVED}
+
+    assert {one for one in words if failure_of(one, "it") == "it found a violation"} == {
+        "a node ended on its old files",
+        "dequeues without a reply can explain the rest",
+        "nodes were killed between apply and snapshot",
+        "rollbacks halted the node (needs on_old_disk)",
+    }

@@ -61,7 +61,8 @@ def test_the_short_form_says_how_much_is_done_and_what_is_not():
     search = search_of("worker", never=["no node had a pause", "no upgrade"], gaps=["no upgrade"])
 
     assert progress_phrase(search) == (
-        "3 of 7 faults on the list, 1 of them on earlier nights (--budget 5m should do)"
+        "3 of 7 faults on the list, 1 of them on earlier nights, which is thin "
+        "(--budget 5m should do)"
     )
     assert gap_phrases(search) == [
         "no effect: worker (full disk: write of log while serving)",

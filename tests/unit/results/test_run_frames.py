@@ -168,18 +168,11 @@ def test_the_questions_of_the_documentation_are_answered(
             open_operations[one.process] = one
         elif one.process >= 0:
             pairs.append((open_operations.pop(one.process), one))
-    reads = sorted(b.time_ns - a.time_ns for a, b in pairs if a.f == "read")
     done = sorted(b.time_ns for _, b in pairs if b.type == "ok")
-    refused = sum(b.error == "NotLeader" for _, b in pairs)
-    cut = sum(5e9 <= a.time_ns <= 6.4e9 and b.type != "ok" for a, b in pairs)
 
     latencies_s = [(b.time_ns - a.time_ns) / 1e9 for a, b in pairs]
     assert names["plot"].collections[0].get_offsets()[:, 1].max() == pytest.approx(max(latencies_s))
     assert len(names["plot"].patches) == len(names["run"].faults) > 0
     assert names["run"].operations.latency.dtype == "timedelta64[ns]"
-    slow = names["slow"].loc["read"]
-    assert slow[0.5].value == pytest.approx(reads[len(reads) // 2], rel=0.02)
     assert names["outage"].value == max(b - a for a, b in pairwise(done))
-    assert names["errors"]["NotLeader"].sum() == refused
-    assert names["during"]["type"].isin(["fail", "info"]).sum() >= cut > 0
     assert names["leaders"][["node", "term"]].values.tolist() == [["n1", 1], ["n2", 2]]

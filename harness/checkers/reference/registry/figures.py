@@ -16,18 +16,19 @@ from harness.checkers.traits import Tick
 
 EQUAL_REPLAYS: Final = Tick(
     "replays of an equal epoch changed nothing",
-    "{replayed_equal_epochs} of {replayed_equal_epochs}",
+    "{replayed_equal_epochs:replay}",
     caveat="{noops_on_trust:replay} of any epoch taken on trust from the nodes "
     "(no mounted disks here)",
 )
 OLDER_REPLAYS: Final = Tick(
     "replays of an older epoch changed nothing",
-    "{replayed_older_epochs} of {replayed_older_epochs}",
+    "{replayed_older_epochs:replay}",
 )
 ROLLBACKS: Final = Tick(
     "rollbacks halted the replica",
     "{rollbacks_by_kind} of {rollbacks_committed}, at {rollback_replicas:replica}; "
     "{rollback_replicas_again} again on restart",
+    caveat="for {rollback_replicas_once} the run ended before that",
 )
 
 _NOOPS: Final = ("noop", "noop_older")
@@ -105,10 +106,12 @@ def halt_facts(halts: Sequence[Halted], rollback: str, key_age: str = "") -> dic
     """
     kinds = Counter(HALT_KINDS[halt.error_class] for halt in halts)
     replicas = Counter(halt.node for halt in halts if HALT_KINDS[halt.error_class] == "rollback")
+    once = sum(count == 1 for count in replicas.values())
     return {
         **{fact: kinds[kind] for kind, fact in _HALT_FACTS.items()},
         "rollback_replicas": len(replicas),
         "rollback_replicas_again": sum(count > 1 for count in replicas.values()),
+        **({"rollback_replicas_once": once} if once else {}),
         "rollbacks_by_kind": {rollback: 1} if replicas else {},
         **({under_key("rollbacks", key_age): 1} if replicas and key_age else {}),
     }

@@ -1,0 +1,91 @@
+"""Fit a failure into a terminal: 25 lines of 100 characters, with short paths.
+
+What is meant to be copied is never wrapped or left out.
+"""
+
+import os
+import re
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+from cluster.command_name import CALLED
+from commands.cli.wrapping import WIDTH, wrapped
+
+FAILURE_LINES: Final = 25
+_LABEL: Final = re.compile(r"  \S.*?\S {3,}|\s*(?:[a-z]+: +|[!✓✗?–] )?")
+_LABEL_MAX: Final = 56
+_REPORT: Final = ("  report:", "  index:")
+
+
+class Verbatim(str):
+    """A line with a command, a path or a signature."""
+
+    __slots__ = ()
+
+
+class Need(IntEnum):
+    """How much the reader of a failure needs some lines. The least needed are left out first."""
+
+    SETTING = 0
+    CONTEXT = 1
+    DETAIL = 2
+    EVIDENCE = 3
+    ALWAYS = 4
+
+
+class Block(NamedTuple):
+    """Lines that are shown or left out together."""
+
+    need: Need
+    lines: Sequence[str]
+
+
+def fitted(blocks: Iterable[Block], most: int = FAILURE_LINES, more: str = "") -> list[str]:
+    """Return the lines of `blocks` in their order. If some must be left out, a line
+    says that the report has them, and what else does: `more`.
+    """
+    narrow = [Block(need, narrowed(lines)) for need, lines in blocks if lines]
+    total = sum(len(block.lines) for block in narrow)
+    if total <= most:
+        return [line for block in narrow for line in block.lines]
+    free, kept = most - 1, set()
+    for place, block in sorted(enumerate(narrow), key=lambda pair: -pair[1].need):
+        if block.need == Need.ALWAYS or len(block.lines) <= free:
+            free -= len(block.lines)
+            kept.add(place)
+    lines = [line for place in sorted(kept) for line in narrow[place].lines]
+    if len(lines) < total:
+        note = f"  left out:  {total - len(lines)} of {total} lines; see the report{more}"
+        lines.insert(len(lines) - lines[-1].startswith(_REPORT), note)
+    return lines
+
+
+def narrowed(lines: Iterable[str]) -> list[str]:
+    """Return `lines` with short paths. Long ones go on below their text."""
+    narrow: list[str] = []
+    for line in lines:
+        near = from_here(line)
+        if isinstance(line, Verbatim):
+            narrow.append(Verbatim(near))
+        elif len(near) <= WIDTH:
+            narrow.append(near)
+        else:
+            label = _label_of(near)
+            narrow += wrapped(label, near.removeprefix(label))
+    return narrow
+
+
+def from_here(line: str) -> str:
+    """Return `line` with relative paths for what lies below the current folder."""
+    with suppress(OSError):  # that folder may be gone
+        here = re.escape(os.getcwd().rstrip("/"))  # noqa: PTH109 - as text
+        below = re.compile(rf"(?<![^\s'=])(?!{re.escape(CALLED)} ){here}/(?=[\w.])")
+        return below.sub("", line) if here else line
+    return line
+
+
+def _label_of(line: str) -> str:
+    label = _LABEL.match(line)
+    return label[0] if label and label.end() <= _LABEL_MAX else line[: -len(line.lstrip())]

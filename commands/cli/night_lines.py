@@ -1,0 +1,63 @@
+"""The summary of a night as lines for the terminal. If it has failed, that fits into one screen."""
+
+from pathlib import Path
+from typing import Final
+
+from commands.cli.fitting import Block, Need, Verbatim, fitted, from_here, narrowed
+from commands.cli.wrapping import wrapped
+from reports.night_cause_rows import CauseRow, causes_phrase, commit_lines
+from reports.night_page import entry_lines, heading_of, render_summary, tested_code_lines
+from reports.night_summary import NightRow, NightView
+
+_INDENT: Final = " " * 4
+_LINES_OF_FINDING: Final = 4
+_TO_COPY: Final = ("reproduce: ", "report: ")
+
+
+def night_lines(view: NightView, index: Path) -> list[str]:
+    """Return them for a `view` whose paths open from here."""
+    if not view.counts.keys() & {"failed", "error"}:
+        return [*map(from_here, render_summary(view, index, is_portable=False).splitlines())]
+    listed = [one for one in view.causes if not one.is_history and one.state != "accepted"]
+    blocks = [Block(Need.ALWAYS, [heading_of(view)])]
+    for row in view.rows:
+        blocks += _of_entry(view, row)
+    if view.causes:
+        blocks.append(Block(Need.ALWAYS, [f"causes: {causes_phrase(view.causes)}"]))
+    for number, first in enumerate(one for one in listed if one.leads_card):
+        others = [one for one in listed if one.card == first.id and one is not first]
+        blocks += _of_card(first, others, is_first=not number)
+    blocks.append(Block(Need.SETTING, tested_code_lines(view)))
+    blocks.append(Block(Need.ALWAYS, [Verbatim(f"  index: {index}")]))
+    return fitted(blocks, more=", or summary.txt beside it")
+
+
+def _of_entry(view: NightView, row: NightRow) -> list[Block]:
+    first, *below = entry_lines(view, row, is_portable=False)
+    below = [Verbatim(one) if one.lstrip().startswith(_TO_COPY) else one for one in below]
+    if row.grade in ("passed", "skipped"):
+        return [Block(Need.CONTEXT, narrowed([first])), Block(Need.SETTING, below)]
+    is_explained = any(one.entry == row.name and one.fails_night for one in view.causes)
+    label = f"  {row.grade.upper():<10}  "
+    lines = wrapped(label, first.removeprefix(label), 2 if is_explained else None)
+    return [Block(Need.EVIDENCE, lines), Block(Need.EVIDENCE, below)]
+
+
+def _of_card(cause: CauseRow, others: list[CauseRow], *, is_first: bool) -> list[Block]:
+    signatures = [
+        Verbatim(f"  {one.state.upper() if one.fails_night else one.state:<10}  {one.signature}")
+        for one in (cause, *others)
+    ]
+    told = wrapped(_INDENT, " ".join(cause.what.split()), _LINES_OF_FINDING)
+    if cause.state != "fixed":
+        told += [_INDENT + line.strip() for line in commit_lines(cause)]
+    if cause.fails_night and (command := cause.commands.get("reproduce")):
+        told.append(Verbatim(f"{_INDENT}reproduce: {command}"))
+    remarks = wrapped(_INDENT, f"in {cause.entry}; {cause.since}. {cause.status}")
+    need = Need.ALWAYS if is_first else Need.DETAIL if cause.fails_night else Need.CONTEXT
+    return [
+        Block(max(need, Need.EVIDENCE), signatures[:1]),
+        Block(Need.DETAIL, signatures[1:]),
+        Block(need, told),
+        Block(Need.CONTEXT, remarks),
+    ]

@@ -1,0 +1,38 @@
+"""The number of this release, with its commit where git or the installer knows that."""
+
+import json
+import subprocess
+from contextlib import suppress
+from functools import cache
+from typing import Final
+
+from harness.manual import HOME, IN_CHECKOUT
+from harness.version import VERSION
+
+_GIT_S: Final = 10
+
+
+def release_words() -> str:
+    """Return ``0.2.0 (commit 1832cac)``, or only the number."""
+    commit = _commit_of_checkout() if IN_CHECKOUT else installed_commit()
+    return f"{VERSION} (commit {commit[:7]})" if commit else VERSION
+
+
+@cache
+def installed_commit() -> str:
+    """Return the commit that an install from a git URL has recorded (PEP 610), or ``""``."""
+    records = HOME.parent.glob(f"reprise_harness-{VERSION}.dist-info/direct_url.json")
+    for record in () if IN_CHECKOUT else records:
+        with suppress(OSError, ValueError, KeyError):
+            return str(json.loads(record.read_bytes())["vcs_info"]["commit_id"])
+    return ""
+
+
+@cache
+def _commit_of_checkout() -> str:
+    """A copy that lies in another repository has no ``.git`` of its own."""
+    command = ["git", f"--git-dir={HOME / '.git'}", "rev-parse", "--verify", "--quiet", "HEAD"]
+    with suppress(OSError, subprocess.SubprocessError):
+        done = subprocess.run(command, capture_output=True, text=True, timeout=_GIT_S, check=True)
+        return done.stdout.strip()
+    return ""

@@ -1,0 +1,149 @@
+"""What was last done to the node of a finding, what it said last, and whether it was only slow."""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from cluster.log_record import plain_text, read_record
+from cluster.telling_line import signed_message, tells_of_trouble
+from cluster.trace import Event, Fault, Repaired, Restored, Started, Stopped
+from harness.checkers.finding import Finding
+from harness.checkers.invariant_names import name_of
+from harness.checkers.run.paired_faults import paired_faults
+from harness.checkers.run.struck_faults import CRASHES
+from harness.checkers.trace_views import once_per_trace, rare_events
+from harness.fault_names import fault_name
+from harness.log_gist import gist
+from reports.fault_counts import FAULT_NAMES
+from reports.finding_context import Context
+from reports.node_log import NodeLog, Room
+from reports.wording import duration_phrase, links_phrase
+
+_DEEDS_MAX: Final = 3
+_ROOM: Final = Room(lines=300, size=200_000)
+_SILENT_NS: Final = 1_000_000_000
+_SHARE: Final = re.compile(r"\d[\d.,]*(?: ?%|(?: of |/)\d+)")
+"""How a program tells how far it has come."""
+_faults = once_per_trace(paired_faults)
+
+
+class NodePast(NamedTuple):
+    """Phrases about one node. `advice` is that of the finding, unless the node has hung."""
+
+    done: str = ""
+    said: str = ""
+    advice: str = ""
+
+
+class _Said(NamedTuple):
+    at_ns: int
+    line: str
+
+
+def is_about_recovery(found: Finding) -> bool:
+    """Return whether a finding says that a node or the system did not serve again in time."""
+    return name_of(found.invariant) == "cluster-recovers"
+
+
+def past_of(found: Finding, at_ns: int, context: Context) -> NodePast:
+    """Return it for the node of a finding. If the whole system does not serve, any may be slow."""
+    advice = "" if is_about_recovery(found) else found.advice
+    if at_ns < 0 or not (found.node or is_about_recovery(found)):
+        return NodePast(advice=advice)
+    logs = [log for log in context.logs if log.times and found.node in ("", log.node)]
+    done = _last_done(found.node, at_ns, context.trace)
+    if found.event or not context.system:  # it quotes the node's last words itself
+        return NodePast(done, advice=advice)
+    said, is_slow = "", False
+    for log in logs:
+        since_ns, until_ns = _life_ns(log.node, at_ns, context)
+        until_ns = until_ns if is_about_recovery(found) else at_ns
+        lines = [*_lines(log, since_ns, until_ns)]
+        is_slow |= _gets_on(lines, (since_ns + until_ns) // 2)
+        said = _last_said(log.node, lines, until_ns) if found.node else ""
+    if is_slow and found.advice and is_about_recovery(found):
+        advice = f"the log still showed progress; {found.advice}"
+    return NodePast(done, said, advice)
+
+
+def _last_done(node: str, at_ns: int, trace: Sequence[Event]) -> str:
+    events = [one for one in rare_events(trace) if one.at_ns <= at_ns]
+    deeds = [one.begin for one in _faults(trace) if one.begin.at_ns <= at_ns]
+    deeds += [one for one in events if isinstance(one, Repaired | Restored)]
+    deeds = sorted((one for one in deeds if _hits(one, node)), key=lambda one: one.at_ns)
+    if not deeds:
+        return f"nothing was done to {node}" if node else ""
+    shown = [_deed(one, with_node=not node) for one in deeds[-_DEEDS_MAX:]]
+    starts = [one for one in events if isinstance(one, Started) and one.node == node]
+    again = [one.at_ns for one in starts if one.at_ns >= deeds[-1].at_ns]
+    started = f"; started at {_seconds(again[0])}" if again else ""
+    return (f"{node}: " if node else "") + ", ".join(shown) + started
+
+
+def _hits(event: Event, node: str) -> bool:
+    targets = re.split(r"[ >]", event.target) if isinstance(event, Fault) else []
+    return not node or node in (event.node, *targets)
+
+
+def _deed(event: Event, *, with_node: bool) -> str:
+    noun = "repair" if isinstance(event, Repaired) else "restore of a backup"
+    if isinstance(event, Stopped) and event.cause in CRASHES:
+        noun = FAULT_NAMES[event.cause]
+    elif isinstance(event, Fault):
+        noun = FAULT_NAMES.get(event.action) or fault_name(event.action)
+        noun += "" if event.node else f" {links_phrase(event.target)}"
+    whose = f" of {event.node}" if with_node and event.node else ""
+    return f"{noun}{whose} at {_seconds(event.at_ns)}"
+
+
+def _life_ns(node: str, at_ns: int, context: Context) -> tuple[int, int]:
+    """Return when the process of a node began, and when something ended it after `at_ns`."""
+    own = [one for one in rare_events(context.trace) if one.node == node]
+    starts = [one.at_ns for one in own if isinstance(one, Started) and one.at_ns <= at_ns]
+    ends = [
+        one.at_ns
+        for one in own
+        if one.at_ns > at_ns
+        and (isinstance(one, Stopped) or (isinstance(one, Fault) and one.action == "clean-stop"))
+    ]
+    last_ns = max(at_ns, context.history[-1].time_ns) if context.history else at_ns
+    return max(starts, default=0), min([*ends, last_ns])
+
+
+def _lines(log: NodeLog, since_ns: int, until_ns: int) -> Iterator[_Said]:
+    for offset, data in log.before(log.offset_at(until_ns), _ROOM):
+        line = plain_text(data.decode(errors="replace")).strip()
+        # The start is noted a moment after the program has begun to run.
+        if line and (at_ns := log.time_of(offset)) >= since_ns - _SILENT_NS // 10:
+            yield _Said(at_ns, line)
+
+
+def _gets_on(lines: Sequence[_Said], after_ns: int) -> bool:
+    """Return whether a later line tells of a new step or share. A node that hangs may say the same
+    again and again, with other numbers.
+    """
+    seen: set[object] = set()
+    for number, (at_ns, line) in enumerate(lines):
+        level, message = read_record(line)
+        step = (signed_message(line), *_SHARE.findall(message))
+        is_good = level in ("", "info") and not tells_of_trouble(message)
+        # Of a long log only the end was read, whose first lines merely look new.
+        is_new = step not in seen and (len(lines) < _ROOM.lines or number > _ROOM.lines // 2)
+        if at_ns > after_ns and is_good and is_new:
+            return True
+        seen.add(step)
+    return False
+
+
+def _last_said(node: str, lines: Sequence[_Said], until_ns: int) -> str:
+    if not lines:
+        return f"{node} has logged nothing since its start"
+    at_ns, line = lines[-1]
+    said = f'{node} at {_seconds(max(at_ns, 0))}: "{gist(line)}"'
+    if until_ns - at_ns < _SILENT_NS:
+        return said
+    return f"{said}, and then nothing for {duration_phrase(until_ns - at_ns)}"
+
+
+def _seconds(time_ns: int) -> str:
+    return f"{time_ns / 1e9:.2f} s"

@@ -1,0 +1,87 @@
+"""A long or structured line is shown, and signed, by its message and its reason."""
+
+import json
+
+import pytest
+
+from cluster.backtraces import Crash
+from cluster.telling_line import MESSAGE_MAX, signed_message, without_particulars
+from harness.checkers.acceptance import Acceptance
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.entries import escaped
+from harness.checkers.evidence import finding
+from harness.checkers.signature import Cause, cause_in, signed_fields
+from harness.checkers.traits import Traits
+from harness.log_gist import gist
+
+LETTERS = "abcdefghijklmnopqrstuvwxyz"
+SETTINGS = ",".join(f"setting_{letter} => undefined" for letter in LETTERS)
+PAIRS = ",".join(f"{{setting_{letter},undefined}}" for letter in LETTERS)
+STACK = "main.apply\n\t/src/apply.go:638\n" * 80
+
+
+def erlang(reason, rest=SETTINGS):
+    children = "{shutdown,{failed_to_start_child,log_sup," * 5 + reason + "}}" * 5
+    return f"Kernel pid terminated ({{application_start_failure,store,{children},#{{{rest}}}}})"
+
+
+def exit_with(line, crash=None):
+    return finding("errors", "no-unexpected-failure", "", **signed_fields(line, crash, ["n1"]))
+
+
+@pytest.mark.parametrize(
+    ("line", "shown"),
+    [
+        (json.dumps({"msg": "bad txn", "error": "EOF", "stacktrace": STACK}), "bad txn: EOF"),
+        (json.dumps({"msg": "bad txn", "stacktrace": STACK})[:300], "bad txn"),
+        ('level=fatal msg="cannot open" err="disk full" took=3s', "cannot open: disk full"),
+        ("12:00:01 ERROR a short line, as it is", "12:00:01 ERROR a short line, as it is"),
+        ('{"index": 7}', '{"index": 7}'),
+    ],
+)
+def test_a_structured_line_is_shown_by_its_message_and_error(line, shown):
+    """One that has no message stays as it is."""
+    assert gist(line) == shown
+
+
+@pytest.mark.parametrize("rest", [SETTINGS, PAIRS])
+@pytest.mark.parametrize("reason", ["bad_checksum", "enoent", "{badmatch,eacces}"])
+def test_the_reason_in_the_middle_of_a_long_line_is_kept(reason, rest):
+    """It need not be an English word of trouble."""
+    line = erlang(reason, rest)
+
+    for text in (gist(line), cause_in(exit_with(line)).message):
+        assert reason.strip("{}").partition(",")[0] in text
+        assert text.startswith("Kernel pid terminated")
+        assert len(text) <= MESSAGE_MAX
+
+
+@pytest.mark.parametrize("line", ["x" * 100_000, "{}" * 5000, "word " * 5000, "a=b," * 5000])
+def test_any_line_has_a_short_gist(line):
+    """It is never empty."""
+    assert 0 < len(gist(line)) <= MESSAGE_MAX
+
+
+@pytest.mark.parametrize("place", ["", "open_log"])
+@pytest.mark.parametrize("form", ["today", "0.1.0", "rough"])
+def test_the_signatures_of_earlier_releases_still_match(form, place):
+    """Only today's tells the two reasons apart."""
+    line, other = erlang("bad_checksum"), erlang("no_space")
+    found = [exit_with(one, Crash(one, place) if place else None) for one in (line, other)]
+    cause = {
+        "today": cause_in(found[0]),
+        "0.1.0": Cause("errors", "L1", message=signed_message(line), place=place),
+        "rough": Cause("errors", "L1", message=without_particulars(line)),
+    }[form]
+    verdicts = {"errors": Verdict(valid=False, facts={}, evidence=found)}
+
+    sightings = Acceptance([escaped(cause.words)]).mark(
+        verdicts,
+        {"errors": Traits(promise="nodes")},
+        Run(history=[], trace=[], nodes=("n1",), options={}, final_state=None),
+    )
+
+    expected = [True, form != "today"]
+    assert [one.is_accepted for one in sightings] == expected
+    assert [cause.is_shown_by(one) for one in found] == expected
+    assert sightings[0].rough_entry == ("" if form == "today" else escaped(cause.words))
