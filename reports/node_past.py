@@ -2,11 +2,12 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from cluster.log_record import plain_text, read_record
 from cluster.telling_line import signed_message, tells_of_trouble
-from cluster.trace import Event, Fault, Repaired, Restored, Started, Stopped
+from cluster.trace import Event, Fault, Repaired, Restored, Started, Stopped, VersionStarted
 from harness.checkers.finding import Finding
 from harness.checkers.invariant_names import name_of
 from harness.checkers.run.paired_faults import paired_faults
@@ -76,8 +77,17 @@ def _last_done(node: str, at_ns: int, trace: Sequence[Event]) -> str:
     shown = [_deed(one, with_node=not node) for one in deeds[-_DEEDS_MAX:]]
     starts = [one for one in events if isinstance(one, Started) and one.node == node]
     again = [one.at_ns for one in starts if one.at_ns >= deeds[-1].at_ns]
-    started = f"; started at {_seconds(again[0])}" if again else ""
+    started = f"; started at {_seconds(again[0])}{_change_of(node, events)}" if again else ""
     return (f"{node}: " if node else "") + ", ".join(shown) + started
+
+
+def _change_of(node: str, events: Sequence[Event]) -> str:
+    """Return the version that the node runs, if it has had another."""
+    own = [one.version for one in events if isinstance(one, VersionStarted) and one.node == node]
+    changes = [(before, after) for before, after in pairwise(own) if before != after]
+    if not changes:
+        return ""
+    return f" with the version {changes[-1][1]}, after {changes[-1][0]}"
 
 
 def _hits(event: Event, node: str) -> bool:

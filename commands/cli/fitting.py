@@ -14,7 +14,7 @@ from cluster.command_name import CALLED
 from commands.cli.wrapping import WIDTH, wrapped
 
 FAILURE_LINES: Final = 25
-_LABEL: Final = re.compile(r"  \S.*?\S {3,}|\s*(?:[a-z]+: +|[!✓✗?–] )?")
+_LABEL: Final = re.compile(r" +\S.*?\S {3,}| {6,}|\s*(?:[a-z]+: +|[!✓✗?–] )?")
 _LABEL_MAX: Final = 56
 _REPORT: Final = ("  report:", "  index:")
 

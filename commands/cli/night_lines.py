@@ -53,7 +53,7 @@ def _of_card(cause: CauseRow, others: list[CauseRow], *, is_first: bool) -> list
         told += [_INDENT + line.strip() for line in commit_lines(cause)]
     if cause.fails_night and (command := cause.commands.get("reproduce")):
         told.append(Verbatim(f"{_INDENT}reproduce: {command}"))
-    remarks = wrapped(_INDENT, f"in {cause.entry}; {cause.since}. {cause.status}")
+    remarks = wrapped(_INDENT, f"in {cause.entry}: {cause.status or cause.since}")
     need = Need.ALWAYS if is_first else Need.DETAIL if cause.fails_night else Need.CONTEXT
     return [
         Block(max(need, Need.EVIDENCE), signatures[:1]),

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from cluster.crash_points import point_phrase
-from cluster.trace import Applied, Event, HitPoint, Started, Stopped
+from cluster.old_disks import OLD_DISK, WIPED_DISK
+from cluster.trace import Applied, Event, Fault, HitPoint, Started, Stopped
 from harness.checkers.checker import Verdict
 from harness.checkers.finding import STIMULUS, Finding
 from harness.checkers.invariant_names import CODES, writer_name
@@ -22,6 +23,12 @@ the cause.
 
 
 _CRASH_TEXTS = {"kill": "a kill", "power": "a power loss", "error": "a failure", "stall": "a pause"}
+_LATER_THAN_A_CRASH = {
+    "clean-stop": "a clean stop",
+    OLD_DISK: "a start on an old disk",
+    WIPED_DISK: "a start on a wiped disk",
+}
+"""These explain the next start better than the crash before them."""
 _FATAL_ACTIONS = ("kill", "power")
 _EXTERNAL_CAUSES = (*_FATAL_ACTIONS, "error")
 """Causes of an exit that come from outside the node, unlike a halt or a clean stop."""
@@ -58,6 +65,8 @@ class LastCrash:
             )
             if event.action in _FATAL_ACTIONS:
                 self._crashed_incarnation[node] = event.incarnation
+        elif type(event) is Fault and event.action in _LATER_THAN_A_CRASH:
+            self._texts[node] = f", after {_LATER_THAN_A_CRASH[event.action]}"
         elif (
             type(event) is Stopped
             and event.cause in _EXTERNAL_CAUSES

@@ -54,8 +54,10 @@ RATE_RUNS_MAX: Final = 200
 """A rate is measured until there are so many hits, or so many runs."""
 RUNS_WHEN_FIXED: Final = 2
 """The fresh seeds with which each night looks whether a fixed cause is back."""
-USELESS_RUNS_MAX: Final = 10
-"""A reproducer is given up for the night if its first runs all prove nothing."""
+USELESS_RUNS_MAX, USELESS_SIMULATED_RUNS_MAX = 10, 60
+"""A reproducer is given up for the night if its first runs all prove nothing. A shrunk one may
+need a timing that only one seed in five has, and simulated runs are cheap enough to wait for that.
+"""
 
 
 def has_rate(hits: int, runs: int) -> bool:
@@ -68,7 +70,8 @@ def needs_more_runs(cause: KnownCause, tonight: Sample, *, is_seen: bool) -> boo
     before = cause.reproducer
     if cause.state == "fixed":
         return not is_seen and tonight.runs < RUNS_WHEN_FIXED
-    if tonight.runs >= USELESS_RUNS_MAX and not (tonight.hits or tonight.clean):
+    useless_max = USELESS_SIMULATED_RUNS_MAX if cause.example.world == "sim" else USELESS_RUNS_MAX
+    if tonight.runs >= useless_max and not (tonight.hits or tonight.clean):
         return False
     if is_seen:
         return not has_rate(before.hits + tonight.hits, before.runs + tonight.runs)

@@ -2,10 +2,12 @@
 
 import pytest
 
-from cluster.trace import Fault, Started, Stopped
+from cluster.trace import Fault, Started, Stopped, VersionStarted
 from cluster.worlds.log_times import LogTimes
+from harness.checkers.checker import Run
 from harness.checkers.evidence import finding
 from harness.checkers.run.recovery import longer_wait
+from harness.checkers.run.unexpected_exits import UnexpectedExits
 from reports.findings import Context, cards
 from reports.node_log import NodeLog
 
@@ -43,6 +45,25 @@ def test_the_last_faults_and_the_last_line_of_that_node_are_told(tmp_path):
         "started at 5.00 s"
     )
     assert past.said == 'n3 at 6.00 s: "restoring mvcc store...", and then nothing for 9 s'
+
+
+def test_a_downgrade_is_told_and_not_the_kill_before_it():
+    """The node exits at its first start with the old version."""
+    of_n3 = {"node": "n3", "incarnation": 3}
+    trace = [
+        *TRACE,
+        VersionStarted(at_ns=5 * SECOND, node="n3", incarnation=2, version="2.0"),
+        Fault(at_ns=6 * SECOND, node="n3", incarnation=0, action="clean-stop", target="n3"),
+        Started(at_ns=7 * SECOND, restored=False, **of_n3, **NOTHING),
+        VersionStarted(at_ns=7 * SECOND, version="1.0", **of_n3),
+        Stopped(at_ns=7 * SECOND + 1, cause="error", exit_code=1, message="bad format", **of_n3),
+    ]
+    run = Run(history=[], trace=trace, nodes=("n3",), options={}, final_state=None)
+
+    [card] = cards(UnexpectedExits().check(run).evidence, Context(history=[], trace=trace))
+
+    assert card.what == "n3 ended with exit code 1, after a clean stop: bad format"
+    assert card.past.done.endswith("; started at 7.00 s with the version 1.0, after 2.0")
 
 
 def test_a_line_of_an_earlier_start_is_not_its_last_word(tmp_path):
