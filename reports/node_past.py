@@ -74,7 +74,9 @@ def _last_done(node: str, at_ns: int, trace: Sequence[Event]) -> str:
     deeds = sorted((one for one in deeds if _hits(one, node)), key=lambda one: one.at_ns)
     if not deeds:
         return f"nothing was done to {node}" if node else ""
-    shown = [_deed(one, with_node=not node) for one in deeds[-_DEEDS_MAX:]]
+    # All later data rests on a restore, however long ago it was.
+    restores = [one for one in deeds[:-_DEEDS_MAX] if isinstance(one, Restored)]
+    shown = [_deed(one, with_node=not node) for one in (*restores[-1:], *deeds[-_DEEDS_MAX:])]
     starts = [one for one in events if isinstance(one, Started) and one.node == node]
     again = [one.at_ns for one in starts if one.at_ns >= deeds[-1].at_ns]
     started = f"; started at {_seconds(again[0])}{_change_of(node, events)}" if again else ""
@@ -82,12 +84,12 @@ def _last_done(node: str, at_ns: int, trace: Sequence[Event]) -> str:
 
 
 def _change_of(node: str, events: Sequence[Event]) -> str:
-    """Return the version that the node runs, if it has had another."""
+    """Return the last change of the node's version, if it has had one."""
     own = [one.version for one in events if isinstance(one, VersionStarted) and one.node == node]
     changes = [(before, after) for before, after in pairwise(own) if before != after]
     if not changes:
         return ""
-    return f" with the version {changes[-1][1]}, after {changes[-1][0]}"
+    return f"; its version went from {changes[-1][0]} to {changes[-1][1]}"
 
 
 def _hits(event: Event, node: str) -> bool:

@@ -63,7 +63,7 @@ def test_a_downgrade_is_told_and_not_the_kill_before_it():
     [card] = cards(UnexpectedExits().check(run).evidence, Context(history=[], trace=trace))
 
     assert card.what == "n3 ended with exit code 1, after a clean stop: bad format"
-    assert card.past.done.endswith("; started at 7.00 s with the version 1.0, after 2.0")
+    assert card.past.done.endswith("; started at 7.00 s; its version went from 2.0 to 1.0")
 
 
 def test_a_line_of_an_earlier_start_is_not_its_last_word(tmp_path):
