@@ -11,6 +11,7 @@ from reports.night_summary import NightRow, NightView
 
 _INDENT: Final = " " * 4
 _LINES_OF_FINDING: Final = 4
+_SIGNS_OF_FAULTS: Final = ("hit", "stopped", "fault")
 _TO_COPY: Final = ("reproduce: ", "report: ")
 
 
@@ -50,6 +51,7 @@ def _of_card(cause: CauseRow, others: list[CauseRow], *, is_first: bool) -> list
     ]
     told = wrapped(_INDENT, " ".join(cause.what.split()), _LINES_OF_FINDING)
     if cause.state != "fixed":
+        told += wrapped(_INDENT, _last_fault(cause), 2)
         told += [_INDENT + line.strip() for line in commit_lines(cause)]
     if cause.fails_night and (command := cause.commands.get("reproduce")):
         told.append(Verbatim(f"{_INDENT}reproduce: {command}"))
@@ -61,3 +63,10 @@ def _of_card(cause: CauseRow, others: list[CauseRow], *, is_first: bool) -> list
         Block(need, told),
         Block(Need.CONTEXT, remarks),
     ]
+
+
+def _last_fault(cause: CauseRow) -> str:
+    """A crash point says more than the exit at the same moment."""
+    faults = [step for step in cause.story.steps if step.sign in _SIGNS_OF_FAULTS]
+    last = max(faults, key=lambda step: (step.at_us, step.sign == "hit"), default=None)
+    return f"after: {last.who or 'network'}: {last.text}" if last else ""
