@@ -5,6 +5,7 @@ without asking any finder, so only the import statement itself can notice that a
 """
 
 import builtins
+import re
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from importlib.machinery import ModuleSpec, PathFinder
@@ -35,11 +36,18 @@ def guard_names() -> None:
         fromlist: Sequence[str] | None = (),
         level: int = 0,
     ) -> ModuleType:
-        is_watched = not level and name.partition(".")[0] in PACKAGES
-        if is_watched and not _is_loaded_by_us(globals or {}):
-            _refuse_hidden(name, fromlist or ())
-        return plain_import(name, globals, locals, fromlist or (), level)
+        if level or name.partition(".")[0] not in PACKAGES or _is_loaded_by_us(globals or {}):
+            return plain_import(name, globals, locals, fromlist or (), level)
+        _refuse_hidden(name, fromlist or ())
+        try:
+            return plain_import(name, globals, locals, fromlist or (), level)
+        except ModuleNotFoundError as error:
+            _explain_missing(str(error.name))
+            raise
 
+    # A module's warning names its importer, and skips only frames with such a file name for that.
+    filename = f"<{__name__}, beside importlib._bootstrap>"
+    guarded_import.__code__ = guarded_import.__code__.replace(co_filename=filename)
     builtins.__import__ = guarded_import
 
 
@@ -60,13 +68,24 @@ def _refuse_hidden(name: str, wanted: Sequence[str]) -> None:
     modules = [inner.partition(".")[0]] if inner else wanted
     theirs = other.submodule_search_locations or []
     is_theirs = any(PathFinder.find_spec(one, theirs) for one in modules)
+    if not inner and Path(str(other.origin)).suffix == ".py":  # it may define these names itself
+        words = re.findall(rb"\w+", Path(str(other.origin)).read_bytes())
+        is_theirs |= any(one.encode() in words for one in wanted)
     is_ours = all(PathFinder.find_spec(one, [str(_ROOT / package)]) for one in modules)
     if is_theirs or not (inner or (modules and is_ours)):
         raise _both_needed(package, other.origin)
 
 
+def _explain_missing(name: str) -> None:
+    """Only an installation shares its names with folders that have no ``__init__.py``."""
+    package, _, module = name.partition(".")
+    if package in PACKAGES and _is_ours(getattr(sys.modules.get(package), "__file__", None)):
+        folders = [str(Path(one, package)) for one in sys.path]
+        if module and (theirs := PathFinder.find_spec(module, folders)):
+            raise _both_needed(package, theirs.origin) from None
+
+
 def _other_packages(package: str) -> Iterator[ModuleSpec]:
-    """A folder without ``__init__.py`` is none: it shares its name with ours."""
     specs = (PathFinder.find_spec(package, [folder]) for folder in sys.path)
     return (one for one in specs if one and one.origin and not _is_ours(one.origin))
 

@@ -74,9 +74,10 @@ def read_record(line: str) -> LogRecord:
     return LogRecord(level, _message(fields) or rest)
 
 
-def is_structured(line: str) -> bool:
-    """Return whether `line` is JSON or logfmt with a message."""
-    return bool(_message(_fields(line)))
+def fields_of(line: str) -> dict[str, object]:
+    """Return the fields of a line of JSON or logfmt that has a message; otherwise none."""
+    fields = _fields(line)
+    return fields if _message(fields) else {}
 
 
 def _prefix(text: str, *, is_first: bool) -> re.Match[str] | None:

@@ -3,65 +3,92 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
 
-from cluster.log_record import is_structured, read_record
+from cluster.log_record import fields_of, read_record
 from cluster.telling_line import MESSAGE_MAX, tells_of_trouble
 
+GIST_MAX: Final = MESSAGE_MAX * 3 // 2
 _LINE_MAX: Final = 20_000
+_GAP: Final = " ... "
+_END: Final = (MESSAGE_MAX - len(_GAP)) // 2
+"""So many characters are kept at each end of a long message."""
 _CLAUSE: Final = re.compile(r"(?:[^,;:{}()\[\]#\\]|:(?!\s))+")
-_SETTING: Final = re.compile(r"""["']?([\w.-]+)["']?\s*(?:=>|=)\s*(.*)""")
-_REASON_KEY: Final = re.compile(r"(?i)err(or)?|reason|cause")
+_SETTING: Final = re.compile(r"\S+ => \S*")
+"""Erlang, Elixir and Ruby print whole maps of these."""
 _AFTER_TROUBLE: Final = 2
 """What has failed, and why, follow a word such as ``failed_to_start_child``."""
-_CLAUSE_MAX: Final = MESSAGE_MAX // 2
-_GAP: Final = " ... "
+_ROUTINE_FIELD: Final = re.compile(r"(?i)t|ts|time\w*|level\w*|lvl|s|severity|logger|caller")
+_FIELD_MAX: Final = 60
+
+
+class _Clause(NamedTuple):
+    text: str
+    is_at_an_end: bool
 
 
 def gist(line: str) -> str:
     """Return `line` as people should see it. A short one of plain text stays as it is."""
-    if len(line) <= MESSAGE_MAX and not is_structured(line):
-        return line
-    return reason_in(read_record(line[:_LINE_MAX]).message or line)
+    line = line[:_LINE_MAX]
+    message, fields = read_record(line).message or line, fields_of(line)
+    if not fields:
+        return line if len(line) <= MESSAGE_MAX else reason_in(message)
+    further = [
+        pair
+        for key, value in fields.items()
+        if not (_ROUTINE_FIELD.fullmatch(key) or (isinstance(value, str) and value in message))
+        if len(pair := f"{key}={value}") <= _FIELD_MAX
+    ]
+    while further and len(shown := f"{message} ({', '.join(further)})") > MESSAGE_MAX:
+        further.pop()
+    return shown if further else reason_in(message)
 
 
 def reason_in(message: str) -> str:
-    """Return a long `message` without its settings and repetitions, and with its reason."""
+    """Return both ends of a long `message`. If its middle tells of trouble, return that too, and
+    leave out repetitions and settings. The rest of the middle may differ from run to run.
+    """
     if len(message) <= MESSAGE_MAX:
         return message
-    clauses = [one.strip() for one in _CLAUSE.findall(message[:_LINE_MAX])]
-    clauses = [*dict.fromkeys(_cut(one) for one in clauses if one and not _is_setting(one))]
+    clauses = [*_clauses(message)]
+    places = range(len(clauses))
+    troubles = [place for place in reversed(places) if _is_trouble(clauses[place].text)]
+    reasons = [one for place in troubles for one in places[place : place + 1 + _AFTER_TROUBLE]]
+    if all(clauses[place].is_at_an_end for place in reasons):
+        return _both_ends(message, _END)
+    ends = [place for place in reversed(places) if clauses[place].is_at_an_end]
     kept: set[int] = set()
-    for place in _by_importance(clauses):
-        if len(_joined(clauses, kept | {place})) <= MESSAGE_MAX:
+    for place in (places[0], places[-1], *reasons, *ends):
+        if len(_joined(clauses, kept | {place})) <= GIST_MAX:
             kept.add(place)
-    return _joined(clauses, kept) or _cut(message)
+    return _joined(clauses, kept)
 
 
-def _is_setting(clause: str) -> bool:
-    if (setting := _SETTING.fullmatch(clause)) is None:
-        return False
-    return not (_REASON_KEY.fullmatch(setting[1]) or _is_trouble(setting[2]))
+def _clauses(message: str) -> Iterator[_Clause]:
+    seen = {""}
+    for found in _CLAUSE.finditer(message):
+        text = _both_ends(found[0].strip(), _END // 2)
+        is_setting = _SETTING.fullmatch(text) and not _is_trouble(text)
+        if text not in seen and not is_setting:
+            seen.add(text)
+            yield _Clause(text, _is_kept_whole(found, len(message)))
+
+
+def _is_kept_whole(clause: re.Match[str], length: int) -> bool:
+    """One that is too long for any gist counts as kept, since it would lose its middle anyway."""
+    is_in_middle = clause.end() > _END and clause.start() < length - _END
+    return not is_in_middle or len(clause[0]) > _END
 
 
 def _is_trouble(clause: str) -> bool:
     return tells_of_trouble(clause.replace("_", " "))
 
 
-def _by_importance(clauses: Sequence[str]) -> list[int]:
-    """The first says what has ended. A chain of errors ends with its root."""
-    places = [*range(len(clauses))]
-    troubles = [place for place in reversed(places) if _is_trouble(clauses[place])]
-    reasons = [one for place in troubles for one in places[place : place + 1 + _AFTER_TROUBLE]]
-    return [*dict.fromkeys([*places[:1], *reasons, *places[-1:], *places])]
-
-
-def _joined(clauses: Sequence[str], kept: set[int]) -> str:
-    parts = [(", " if place - 1 in kept else _GAP) + clauses[place] for place in sorted(kept)]
+def _joined(clauses: Sequence[_Clause], kept: set[int]) -> str:
+    parts = [(", " if place - 1 in kept else _GAP) + clauses[place].text for place in sorted(kept)]
     return "".join(parts).removeprefix(_GAP)
 
 
-def _cut(text: str) -> str:
-    half = _CLAUSE_MAX // 2
-    return text if len(text) <= _CLAUSE_MAX + len(_GAP) else f"{text[:half]}{_GAP}{text[-half:]}"
+def _both_ends(text: str, each: int) -> str:
+    return text if len(text) <= 2 * each + len(_GAP) else f"{text[:each]}{_GAP}{text[-each:]}"

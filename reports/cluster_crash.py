@@ -38,7 +38,7 @@ def state_lines(results: RunResult) -> list[str]:
     lines = [f"  crash:     {state_phrase(crash)}"]
     node = failed_node(results) if failed_node(results) in crash.operations else crash.node
     if around := crash.operations.get(node):
-        rows = {"had done": around.before[-3:], "was to do": around.after[:2]}
+        rows = {"had done": around.before[-3:], "had not done": around.after[:2]}
         rows[f"lost {around.lost_count:,}, first"] = around.lost[:2]
         for what, operations in rows.items():
             labels = [f"{node} {what}", *[""] * len(operations)]

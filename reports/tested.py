@@ -107,7 +107,7 @@ def states_phrase(search: Summary) -> str:
         "further restarts": counts.kinds_with_second_life,
         "an upgrade": counts.kinds_with_upgrade,
     }
-    had = [f"{what} at {kinds:,}" for what, kinds in further.items() if kinds is not None]
+    had = [f"{what} at {kinds:,}" for what, kinds in further.items() if kinds]
     words += f"; {' and '.join(had)} of the kinds" if had else ""
     others = {
         "kinds on earlier nights": counts.kinds_tried_earlier,

@@ -93,6 +93,8 @@ _FAULTS: Final = {
     "disk-full": "the full disk of",
     "disk-slow": "the slow disk of",
     "disk-flip": "inverted bits in the files of",
+    "remove": "the removal of the member",
+    "add": "the addition of the member",
     "hold": "a held message of",
     "stall": "a stalled thread of",
 }

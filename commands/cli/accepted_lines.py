@@ -84,7 +84,7 @@ def how_to_accept(summary: Summary) -> list[str]:
     entries = [entry for group in groups for entry in group["entries"]]
     if entries:
         lines.append(
-            "  accept:    to search on for other bugs, put this into a file and give --accept FILE:"
+            "  accept:    to search past this bug, put this line into FILE, and add --accept FILE:"
         )
         lines += [Verbatim(f"    {entry}") for entry in entries[:CAUSES_SHOWN]]
     if more := len(entries[CAUSES_SHOWN:]):

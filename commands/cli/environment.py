@@ -374,7 +374,8 @@ def _show_life() -> None:
 
 
 def _main(root: Path, lock: Path, libraries: Sequence[str]) -> int:
-    threading.Thread(target=_show_life, daemon=True).start()
+    if sys.stderr:  # otherwise any file may get its descriptor
+        threading.Thread(target=_show_life, daemon=True).start()
     try:
         make(root, lock, libraries)
     except _Failed as failure:

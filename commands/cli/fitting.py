@@ -10,12 +10,12 @@ from contextlib import suppress
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from cluster.command_name import CALLED
 from commands.cli.wrapping import WIDTH, wrapped
 
 FAILURE_LINES: Final = 25
 _LABEL: Final = re.compile(r" +\S.*?\S {3,}| {6,}|\s*(?:[a-z]+: +|[!✓✗?–] )?")
 _LABEL_MAX: Final = 56
+_TO_A_RUN: Final = r"\w[^\s']*/\d{8}T\d{6}"
 _REPORT: Final = ("  report:", "  index:")
 
 
@@ -78,10 +78,13 @@ def narrowed(lines: Iterable[str]) -> list[str]:
 
 
 def from_here(line: str) -> str:
-    """Return `line` with relative paths for what lies below the current folder."""
+    """Return `line` with relative paths for the runs that lie below the current folder.
+
+    Other paths stay: they may be the words of a node, or name a program.
+    """
     with suppress(OSError):  # that folder may be gone
         here = re.escape(os.getcwd().rstrip("/"))  # noqa: PTH109 - as text
-        below = re.compile(rf"(?<![^\s'=])(?!{re.escape(CALLED)} ){here}/(?=[\w.])")
+        below = re.compile(rf"(?<![^\s'=]){here}/(?={_TO_A_RUN})")
         return below.sub("", line) if here else line
     return line
 

@@ -194,7 +194,9 @@ def _command_blocks(summary: Summary, card: Card | None) -> list[Block]:
         [f"  debug:     add {debug} to stop the node at {where}"] if debug and is_replayable else []
     )
     if summary.valid is False and is_replayable:
-        lines.append("  shrink:    write shrink in place of replay to get a small regression test")
+        lines.append(
+            "  shrink:    for a small regression test, run that with shrink in place of replay"
+        )
     elif summary.valid is False and not summary.system:
         lines.append(Verbatim(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}"))
     return [Block(Need.EVIDENCE, crashed), Block(Need.ALWAYS, lines)]
@@ -295,9 +297,10 @@ def print_finding(results: Mapping[str, Any]) -> None:
 
 def _tested(summary: Summary) -> list[str]:
     has_progress = summary.valid != UNKNOWN  # otherwise its valid seeds tell that
+    has_states = summary.valid is not False or summary.crash_state  # or they are beside the point
     return [
         *wrapped("  tested:    ", progress_phrase(summary) if has_progress else ""),
-        *wrapped("  states:    ", states_phrase(summary)),
+        *wrapped("  states:    ", states_phrase(summary) if has_states else ""),
     ]
 
 
@@ -435,6 +438,7 @@ def _promise(
         "a power loss drops all or part of what was not fsynced; "
         f"the model is {summary.disk_rule}{'' if summary.zeros else ' without zeros'}"
     )
+    has_disk = summary.valid is not False or verbose or summary.facts.get("power_losses")
     aside = ", ".join(summary.stepped_aside) if verbose else ""
     return [
         *([f"  options:   {options}"] if options else []),
@@ -442,7 +446,7 @@ def _promise(
         *([f"  versions:  {versions}"] if versions else []),
         *([f"  services:  {services}"] if services and not is_short else []),
         *_limits(summary),
-        *([f"  disk:      {disk}"] if not is_short else []),
+        *([f"  disk:      {disk}"] if has_disk and not is_short else []),
         *([f"  world:     {_SIMULATED}"] if summary.world == "sim" and not is_short else []),
         *_departures(summary),
         *([f"  limit:     {summary.may_not_repeat}"] if summary.may_not_repeat else []),

@@ -11,7 +11,7 @@ def wrapped(label: str, text: str, most: int | None = None) -> list[str]:
     lines = textwrap.wrap(
         text,
         WIDTH - len(label),
-        break_long_words=any(len(word) > WIDTH for word in text.split()),
+        break_long_words=any(len(word) > WIDTH and "/" not in word for word in text.split()),
         break_on_hyphens=False,
         max_lines=most,
         placeholder=" ...",

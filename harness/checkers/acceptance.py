@@ -109,7 +109,9 @@ class Acceptance(msgspec.Struct, frozen=True):
                 return plain
             to_blame &= {REPAIR}  # its place tells more than the faults before it
         weaknesses = self.weaknesses.get(found.node or found.store, ())
-        known = max(known_as(str(_entry(one, to_blame)), weaknesses) for one in (signature, rough))
+        known = max(
+            known_as(str(_entry(one, to_blame)), weaknesses) for one in (signature, *earlier)
+        )
         of_dependency = bool(known) and not faults and found.node in self.dependencies
         precise = self._covering(signature, before)
         wider = [one for one in self._covering(rough, before) if one not in precise]

@@ -66,7 +66,10 @@ def has_decided(cause: Cause, failed: RunResult, invalid: RunResult) -> bool:
         return False
     if failed.is_read_back and not invalid.is_read_back:
         return False
-    return not any(Finding.of(found).unchecked for found in checker.evidence)
+    return not any(
+        found.unchecked or (found.hides and found.invariant == cause.anomaly)
+        for found in map(Finding.of, checker.evidence)
+    )
 
 
 def _was_evaluated(

@@ -232,6 +232,7 @@ def test_folders_without_init_stay_importable(python: Path, project: Path, code:
         ("reports/__init__.py", "import reports"),
         ("reports/__init__.py", "from reports import TOTAL"),
         ("reports/__init__.py", "from reports.monthly import TOTAL"),
+        ("reports/__init__.py", "from reports import page"),
         ("commands.py", "import commands"),
         ("src/nemesis.py", "import sys; sys.path.append('src'); import nemesis"),
     ],
@@ -240,12 +241,20 @@ def test_a_package_of_the_project_is_not_hidden_in_silence(python, tmp_path, fil
     """The error comes only when the program asks for it. Reprise and old imports go on working."""
     (tmp_path / file).parent.mkdir(exist_ok=True)
     for name in (file, Path(file).with_name("monthly.py")):
-        (tmp_path / name).write_text("TOTAL = 7\n")
+        (tmp_path / name).write_text("TOTAL = page = 7\n")
     code = f"import reprise; reprise.Result; {OLD}\ntry: {statement}\n"
 
     output = run(python, "-c", code + "except ImportError as error: print(error)", folder=tmp_path)
 
     assert f"cannot import both that and {tmp_path / file}; use the fixture" in output
+
+
+def test_the_warning_of_a_module_still_names_its_importer(python: Path, tmp_path: Path) -> None:
+    """Otherwise Python would hide it, and filters by module would miss it."""
+    (tmp_path / "old.py").write_text("import warnings; warnings.warn('old', stacklevel=2)")
+    code = "import reprise, warnings; warnings.showwarning = lambda *a: print(a[2]); import old"
+
+    assert run(python, "-c", code, folder=tmp_path) == "<string>\n"
 
 
 def test_old_imports_work_beside_folders_of_data(python: Path, tmp_path: Path) -> None:

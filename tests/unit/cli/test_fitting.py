@@ -6,7 +6,7 @@ import pytest
 
 from commands.campaign.run import sign_of_life
 from commands.campaign.run.sign_of_life import Silence, showing_life
-from commands.cli import fitting, main
+from commands.cli import main
 from commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted, from_here, narrowed
 from commands.cli.wrapping import WIDTH
 
@@ -40,14 +40,13 @@ def test_long_lines_go_on_below_their_text_unless_they_are_to_be_copied():
     assert (lines[1][:17], last) == (" " * 13 + "word", command)
 
 
-def test_paths_below_the_current_folder_are_relative(tmp_path, monkeypatch):
-    """The program keeps its path, which a shell needs, and so does a folder beside this one."""
+def test_runs_below_the_current_folder_are_relative(tmp_path, monkeypatch):
+    """The program keeps its path, and so do a node's file and a folder beside this one."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(fitting, "CALLED", f"{tmp_path}/reprise")
+    run = "store/set/20270104T162142.811Z"
+    others = f"{tmp_path}/reprise {tmp_path}/wal {tmp_path}2/{run}"
 
-    line = from_here(f"{tmp_path}/reprise replay '{tmp_path}/store/a b' {tmp_path}2/x")
-
-    assert line == f"{tmp_path}/reprise replay 'store/a b' {tmp_path}2/x"
+    assert from_here(f"{others} '{tmp_path}/{run}'") == f"{others} '{run}'"
 
 
 @pytest.mark.slow

@@ -16,7 +16,7 @@ from harness.checkers.run.cut_off import BUDGET, WAITED
 from harness.checkers.signature import Cause
 from harness.records.bisection import Runs
 from harness.records.cluster_states import STAGES_PASSED
-from harness.records.fix_evidence import MAY_BE_HIDDEN
+from harness.records.fix_evidence import MAY_BE_HIDDEN, has_decided
 from harness.run_result import RunResult
 from harness.scenario import Scenario
 
@@ -123,6 +123,14 @@ def test_a_run_with_only_the_other_cause_is_clean_if_the_checker_has_decided(
     count_seed(runs, seed, Question(run="", cause=BUG, root=""), both)
 
     assert (runs.total, runs.clean, runs.with_other_causes) == (1, is_clean, is_clean)
+
+
+def test_a_failed_assert_that_hides_the_sought_one_decides_nothing():
+    """The later assert of that rule was never reached."""
+    found = {"checker": "set", "invariant": BUG.anomaly, "message": "first", "hides": "later ones"}
+    invalid = results("failed", checkers={"set": {"valid": False, "evidence": [found]}})
+
+    assert not has_decided(BUG, results("failed"), invalid)
 
 
 @pytest.mark.parametrize(("then", "lack"), [([], MAY_BE_HIDDEN), ([OTHER], None)])

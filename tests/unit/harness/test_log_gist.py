@@ -5,14 +5,14 @@ import json
 import pytest
 
 from cluster.backtraces import Crash
-from cluster.telling_line import MESSAGE_MAX, signed_message, without_particulars
+from cluster.telling_line import signed_message, without_particulars
 from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.entries import escaped
 from harness.checkers.evidence import finding
 from harness.checkers.signature import Cause, cause_in, signed_fields
 from harness.checkers.traits import Traits
-from harness.log_gist import gist
+from harness.log_gist import GIST_MAX, gist
 
 LETTERS = "abcdefghijklmnopqrstuvwxyz"
 SETTINGS = ",".join(f"setting_{letter} => undefined" for letter in LETTERS)
@@ -34,7 +34,10 @@ def exit_with(line, crash=None):
     [
         (json.dumps({"msg": "bad txn", "error": "EOF", "stacktrace": STACK}), "bad txn: EOF"),
         (json.dumps({"msg": "bad txn", "stacktrace": STACK})[:300], "bad txn"),
-        ('level=fatal msg="cannot open" err="disk full" took=3s', "cannot open: disk full"),
+        (
+            'level=fatal msg="cannot open" err="disk full" took=3s',
+            "cannot open: disk full (took=3s)",
+        ),
         ("12:00:01 ERROR a short line, as it is", "12:00:01 ERROR a short line, as it is"),
         ('{"index": 7}', '{"index": 7}'),
     ],
@@ -53,13 +56,35 @@ def test_the_reason_in_the_middle_of_a_long_line_is_kept(reason, rest):
     for text in (gist(line), cause_in(exit_with(line)).message):
         assert reason.strip("{}").partition(",")[0] in text
         assert text.startswith("Kernel pid terminated")
-        assert len(text) <= MESSAGE_MAX
+        assert len(text) <= GIST_MAX
+
+
+@pytest.mark.parametrize(
+    ("form", "endings"),
+    [
+        ("engine stopped, " + "option=on, " * 9 + PAIRS + ", {}", ["errno=ENOSPC", "errno=EIO"]),
+        (erlang("bad_checksum") + " {}", ["code=DATA_LOSS", "code=ABORTED"]),
+        (" ".join(LETTERS * 2) + " the index was {} " + " ".join(LETTERS * 4), ["old", "new"]),
+    ],
+)
+def test_lines_that_differ_near_an_end_have_different_signatures(form, endings):
+    """They had in 0.1.0 too."""
+    lines = [form.replace("{}", ending) for ending in endings]
+
+    assert len({cause_in(exit_with(line)) for line in lines}) == 2
+
+
+def test_a_state_in_the_middle_of_a_line_is_no_part_of_its_signature():
+    """It differs from seed to seed."""
+    lines = [f"stopped: {PAIRS}, state {{role: {role}}}, {PAIRS}" for role in ("leader", "voter")]
+
+    assert {cause_in(exit_with(line)).message for line in lines} == {signed_message(lines[0])}
 
 
 @pytest.mark.parametrize("line", ["x" * 100_000, "{}" * 5000, "word " * 5000, "a=b," * 5000])
 def test_any_line_has_a_short_gist(line):
     """It is never empty."""
-    assert 0 < len(gist(line)) <= MESSAGE_MAX
+    assert 0 < len(gist(line)) <= GIST_MAX
 
 
 @pytest.mark.parametrize("place", ["", "open_log"])
