@@ -13,6 +13,9 @@ _OF_TICKS: Final = {
     "backups restored": "a backup was not restored",
     "crash states recovered": "a crash state did not recover",
     "fencing tokens only grew": "a fencing token did not grow",
+    "jobs: every acknowledged job takes effect": "an acknowledged job had no effect",
+    "jobs: no job is invented": "a job that nobody had submitted took effect",
+    "jobs: no job takes effect twice": "a job took effect twice",
     "no epoch of a data key was used twice": "an epoch of a data key was used twice",
     "no identifier was returned twice": "an identifier was returned twice",
     "no write was lost; reads may be stale": "a write was lost",
@@ -57,4 +60,4 @@ def failure_of(words: str, checker: str) -> str:
     """Return what has gone wrong if a finding of `checker` breaks the tick with these `words`."""
     if words.startswith(_OF_ISOLATION):
         return f"{_OF_ISOLATION}not {words.removeprefix(_OF_ISOLATION)}"
-    return _OF_TICKS.get(words, f"{checker} found a violation")
+    return _OF_TICKS.get(words, f"a rule of “{checker}” was broken")

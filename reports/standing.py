@@ -128,7 +128,7 @@ def _own_line(found: Finding, traits: Traits) -> tuple[str, str]:
     """Return the rule of a finding that breaks no listed guarantee, and what went wrong."""
     if found.meaning:
         return found.meaning, ""
-    plain = (f"{found.checker} must find no violation", f"{found.checker} found a violation")
+    plain = (f"the rules of {found.checker} must hold", failure_of("", found.checker))
     return OF_PROMISES.get(traits.promise, plain)
 
 

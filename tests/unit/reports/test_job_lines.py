@@ -117,7 +117,7 @@ def test_each_tick_that_can_be_broken_has_words_for_that():
     words = {one for file in sources for one in re.findall(r'Tick\(\s*"(.*?)"', file.read_text())}
     words |= {AGREED, REPLAYS, RESTORED, SURVIVED}
 
-    assert {one for one in words if failure_of(one, "it") == "it found a violation"} == {
+    assert {one for one in words if failure_of(one, "it") == failure_of("", "it")} == {
         "a node ended on its old files",
         "dequeues without a reply can explain the rest",
         "nodes were killed between apply and snapshot",
