@@ -52,6 +52,8 @@ def _of_card(cause: CauseRow, others: list[CauseRow], *, is_first: bool) -> list
     told = wrapped(_INDENT, " ".join(cause.what.split()), _LINES_OF_FINDING)
     if cause.state != "fixed":
         told += wrapped(_INDENT, _last_fault(cause), 2)
+        if cause.good_commit:
+            told.append(f"{_INDENT}last good commit: {cause.good_commit[:7]}")
         told += [_INDENT + line.strip() for line in commit_lines(cause)]
     if cause.fails_night and (command := cause.commands.get("reproduce")):
         told.append(Verbatim(f"{_INDENT}reproduce: {command}"))
@@ -59,8 +61,8 @@ def _of_card(cause: CauseRow, others: list[CauseRow], *, is_first: bool) -> list
     need = Need.ALWAYS if is_first else Need.DETAIL if cause.fails_night else Need.CONTEXT
     return [
         Block(max(need, Need.EVIDENCE), signatures[:1]),
-        Block(Need.DETAIL, signatures[1:]),
         Block(need, told),
+        Block(Need.DETAIL, [f"{_INDENT}on the same card:", *signatures[1:]] if others else []),
         Block(Need.CONTEXT, remarks),
     ]
 
