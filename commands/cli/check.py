@@ -184,6 +184,7 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
     from commands.campaign.extras import fetch_compiler
     from commands.cli.check_file import check, model_for, print_check, result_line
     from commands.cli.error_handling import save_traceback
+    from commands.cli.fitting import from_here
     from harness.checkers.linearizable.compiled import on_compilation, providing_compiler
     from harness.history.shown import short_lines
     from harness.history.values import plain
@@ -219,7 +220,7 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
             print_check(checked.results)
         page = _write_report(checked, path, values, files)
         if page is not None and len(files) == 1:
-            click.echo(f"  report: {page}")
+            click.echo(from_here(f"  report: {page}"))
     valid = merge_valid([results.valid for results in all_results])
     if json:
         output = all_results[0] if len(files) == 1 else {"valid": valid, "files": all_results}

@@ -5,27 +5,23 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from commands.cli.accepted_lines import (
-    CAUSES_SHOWN,
-)
+from commands.cli.accepted_lines import CAUSES_SHOWN
+from commands.cli.fitting import Block, Need
 from commands.cli.wrapping import wrapped
 from harness.checkers.finding import Finding
-from harness.checkers.finding_order import alike, is_cause
+from harness.checkers.finding_order import FindingKind, alike, is_cause
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.run.circumstances import where_it_showed
+from harness.checkers.signature import error_and_place
 from harness.run_result import RunResult
 from harness.verdict import STIMULI
 from reports.incidents import incidents
+from reports.node_past import is_about_recovery
 from reports.totals import CAPPED, is_capped, shown_kinds
 from reports.wording import counted
 
 if TYPE_CHECKING:
     from reports.findings import Card
-
-from commands.cli.fitting import Block, Need
-from harness.checkers.finding_order import FindingKind
-from harness.checkers.signature import error_and_place
-from reports.node_past import is_about_recovery
 
 FINDINGS_SHOWN = 3
 _LINES_OF_FIRST, _LINES_OF_OTHERS = 6, 3

@@ -20,6 +20,7 @@ from commands.campaign.shrink.descent import CannotShrink
 from commands.campaign.subjects.known_names import known_in
 from commands.cli.debugger_wait import wait_for_user
 from commands.cli.exit_codes import Exit
+from commands.cli.fitting import from_here
 from commands.cli.isolation import prepare_worlds
 from commands.cli.options import reach_from
 from commands.cli.output import finish, print_finding, print_json, print_notice, print_reproduction
@@ -93,7 +94,8 @@ def conclude(
     if not (json and quiet):
         if conclusion.results is not None:
             print_finding(conclusion.results)
-        click.echo("\n".join([conclusion.text, *copy.describe(), *conclusion.places]))
+        lines = [conclusion.text, *copy.describe(), *conclusion.places]
+        click.echo(from_here("\n".join(lines)))
     elif conclusion.quiet_text:
         click.echo(conclusion.quiet_text)
     if json:
