@@ -395,11 +395,11 @@ class Client:
         await self.ask("maintenance/defragment", {})
 
     async def hand_over(self) -> None:
-        """Let another member lead; etcd refuses if this one does not."""
+        """Let another voter lead; etcd refuses if this one does not."""
         cluster = await self.ask("cluster/member/list", {})
-        others = {one["ID"] for one in cluster["members"]} - {cluster["header"]["member_id"]}
-        if not others:
-            raise Fail("there is no other member")
+        voters = {one["ID"] for one in cluster["members"] if not one.get("isLearner")}
+        if not (others := voters - {cluster["header"]["member_id"]}):
+            raise Fail("no other member can vote")
         # etcd gives up after one election timeout if that member is away, but never answers then.
         await self.ask("maintenance/transfer-leadership", {"targetID": min(others)}, _HAND_OVER_S)
 

@@ -1,4 +1,4 @@
-"""etcd's watches and keys, and the names of its settings in each release."""
+"""etcd's watches, keys and leaders, and the names of its settings in each release."""
 
 import asyncio
 import json
@@ -60,6 +60,17 @@ def test_binary_keys_are_read_and_stay_apart(monkeypatch):
 
     assert len(watched) == 3
     assert {*asyncio.run(client.local_state())} == {*watched, "revision"}
+
+
+def test_a_leader_hands_over_to_a_voter():
+    """A crash in a change of members may leave a learner, which etcd does not let lead."""
+    members = [{"ID": "1", "isLearner": True}, {"ID": "2"}, {"ID": "3"}]
+    client = Client(NODE)
+    client.ask = AsyncMock(return_value={"members": members, "header": {"member_id": "2"}})
+
+    asyncio.run(client.hand_over())
+
+    assert client.ask.call_args.args[1] == {"targetID": "3"}
 
 
 @pytest.mark.parametrize(
