@@ -101,12 +101,17 @@ def with_place(message: str, place: str) -> str:
     return f"{message}, in {place}" if place else message
 
 
+def signed_error(error: str, nodes: Collection[str] = ()) -> str:
+    """Return `signed_message`, with the reason that it would cut from a long error."""
+    ends = signed_message(error, nodes)
+    return reason_in(whole_message(error, nodes)) if " ... " in ends else ends
+
+
 def signed_fields(line: str, crash: Crash | None, nodes: Collection[str]) -> dict[str, Any]:
     """Return the fields that sign a finding with a program's `line`, and the `crash` behind it."""
     error, place = crash or (line, "")
     fields = {"message": without_particulars(rough_line(line, crash), nodes)}
-    former = signed_message(error, nodes)
-    message = reason_in(whole_message(error, nodes)) if " ... " in former else former
+    former, message = signed_message(error, nodes), signed_error(error, nodes)
     if message != fields["message"]:
         fields["signed_message"] = message
     if message != former and (place or former != fields["message"]):

@@ -81,6 +81,8 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """The symptom without its particulars. All of its failures have this one."""
     rough_message: str = ""
     """See `commands.campaign.explore.symptom.Symptom`."""
+    former_error: str = ""
+    """See there too."""
     hang_s: float = 0.0
     """If the check did not end: how long it was waited for."""
     failures: int = 1
@@ -106,6 +108,8 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """What `entry` is the text of."""
     rough: Cause | None = None
     """The same with `rough_message`, if that differs. It covers this cause too."""
+    former: Cause | None = None
+    """Likewise with `former_error`."""
     rough_entries: dict[str, list[str]] = {}
     """The entries without a message that cover it, each with its `lines`. One that names no kind
     stands for all of `KINDS_OF_A_CRASH`.

@@ -16,7 +16,7 @@ from cluster.backtraces import Crash
 from cluster.systems.secrets_around import secrets_of_start
 from cluster.systems.services import variables_for_commands
 from cluster.systems.system import Node, System
-from cluster.telling_line import is_error, rough_line, signed_message, without_particulars
+from cluster.telling_line import is_error, rough_line, without_particulars
 from cluster.worlds.disks.crash_images.image_files import write_image
 from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.disks.recorded_operations import Recording
@@ -33,6 +33,7 @@ from cluster.worlds.system.hooks import HookTimeout, ask_hook, run_hook, start_t
 from cluster.worlds.system.programs import find_program, start_of
 from cluster.worlds.system.readiness import LoginWatch
 from commands.campaign.explore.symptom import Symptom, shortened
+from harness.checkers.signature import signed_error
 from harness.errors import UserMistake
 
 LARGE_BYTES = 9000
@@ -145,7 +146,7 @@ class SingleNode:
         roughly = (rough_line(line, crash) if one == line else one for one in reasons)
         rough = "; ".join(without_particulars(one, nodes) for one in roughly)
         error, place = crash or (line, "")
-        errors = (signed_message(error if one == line else one, nodes) for one in reasons)
+        errors = (signed_error(error if one == line else one, nodes) for one in reasons)
         symptom = self._symptom(f"{what}: {_with_log(problem, line)}", "; ".join(errors))
         return msgspec.structs.replace(symptom, rough_message=rough, place=place)
 

@@ -25,6 +25,8 @@ class Symptom(msgspec.Struct, frozen=True):
     """The message by the telling line alone, which entries of earlier releases have."""
     place: str = ""
     """The function in which `error` arose, if a backtrace tells it."""
+    former_error: str = ""
+    """Only the ends of a long `error`, which entries of earlier releases have."""
 
     @property
     def message(self) -> str:

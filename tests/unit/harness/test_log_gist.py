@@ -6,6 +6,9 @@ import pytest
 
 from cluster.backtraces import Crash
 from cluster.telling_line import signed_message, without_particulars
+from commands.campaign.explore.program.accepted import Accepted, complete_entries
+from commands.campaign.explore.program.stored_causes import fails_alike
+from commands.campaign.explore.program.workplace import Ending
 from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.entries import escaped
@@ -13,6 +16,7 @@ from harness.checkers.evidence import finding
 from harness.checkers.signature import Cause, cause_in, signed_fields
 from harness.checkers.traits import Traits
 from harness.log_gist import GIST_MAX, gist
+from harness.records.crash_causes import REORDERED, CrashCause
 
 LETTERS = "abcdefghijklmnopqrstuvwxyz"
 SETTINGS = ",".join(f"setting_{letter} => undefined" for letter in LETTERS)
@@ -110,3 +114,29 @@ def test_the_signatures_of_earlier_releases_still_match(form, place):
     assert [one.is_accepted for one in sightings] == expected
     assert [cause.is_shown_by(one) for one in found] == expected
     assert sightings[0].rough_entry == ("" if form == "today" else escaped(cause.words))
+
+
+def explored(ending):
+    symptom = ending.symptom
+    cause = CrashCause(kind=REORDERED, symptom="", story=[], advice="", entry="reordered: log")
+    cause.message, cause.signature = symptom.message, symptom.cause
+    cause.former_error = symptom.former_error
+    complete_entries([cause])
+    return cause
+
+
+@pytest.mark.parametrize("form", ["today", "0.1.0"])
+def test_an_exploration_signs_with_the_reason_too(form, tmp_path):
+    """An earlier entry still accepts both failures, and an earlier state still replays."""
+    endings = [Ending(1, erlang(reason), 1.0) for reason in ("bad_checksum", "no_space")]
+    causes = [*map(explored, endings)]
+    message = causes[0].message if form == "today" else signed_message(endings[0].log)
+    (file := tmp_path / "known.txt").write_text(
+        f"reordered: log; message: {message}\n".replace("#", "?")
+    )
+    stored = CrashCause(kind=REORDERED, symptom="", story=[], advice="", message=message)
+
+    assert Accepted(file, renewed=False).mark(causes, complete=True) == []
+    expected = [True, form != "today"]
+    assert [one.accepted for one in causes] == expected
+    assert [fails_alike(tmp_path, stored, one) for one in endings] == expected

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from harness.checkers.masked_signatures import reads_as
-from harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause
+from harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause, with_place
 from harness.records.accept_file import AcceptFile, entry_in
 from harness.records.crash_causes import CAUSE_KINDS, KINDS_OF_A_CRASH, CrashCause
 
@@ -69,12 +69,16 @@ def complete_entries(causes: Sequence[CrashCause]) -> None:
     precise = _numbering((cause.entry, cause.lines, cause.message) for cause in causes)
     rough = _numbering((*one, "") for cause in causes for one in cause.rough_entries.items())
     placeless = _numbering((cause.entry, cause.lines, cause.rough_message) for cause in causes)
+    former = _numbering((cause.entry, cause.lines, _former_message(cause)) for cause in causes)
     for cause in causes:
+        error, place = _writable(cause.signature.message), _writable(cause.signature.place)
+        if cause.former_error not in ("", cause.signature.message):
+            crash = former(cause.entry, cause.lines, _former_message(cause))
+            cause.former = Cause(EXPLORE, crash, message=_writable(cause.former_error), place=place)
         if cause.rough_message not in ("", cause.message):
             crash = placeless(cause.entry, cause.lines, cause.rough_message)
             cause.rough = Cause(EXPLORE, crash, message=_writable(cause.rough_message))
         crash = precise(cause.entry, cause.lines, cause.message)
-        error, place = _writable(cause.signature.message), _writable(cause.signature.place)
         cause.signature = Cause(EXPLORE, crash, message=error, place=place)
         cause.entry = cause.signature.words
         cause.rough_entries = {
@@ -91,6 +95,10 @@ def one_for_each_entry(causes: Sequence[CrashCause]) -> list[CrashCause]:
             kept.rough_entries |= cause.rough_entries
             kept.found_after_s = min(kept.found_after_s, cause.found_after_s)
     return [*merged.values()]
+
+
+def _former_message(cause: CrashCause) -> str:
+    return with_place(cause.former_error, cause.signature.place)
 
 
 def _numbering(
@@ -112,7 +120,7 @@ def _numbering(
 def _covers(entry: str, cause: CrashCause) -> bool:
     kind, _, crash = entry.partition(": ")
     rough = crash if kind in KINDS_OF_A_CRASH else entry
-    with_message = [one.words for one in (cause.signature, cause.rough) if one]
+    with_message = [one.words for one in (cause.signature, cause.former, cause.rough) if one]
     return any(reads_as(entry, one) for one in with_message) or rough in cause.rough_entries
 
 

@@ -25,6 +25,7 @@ from commands.campaign.explore.program.workplace import Ending, new_place
 from commands.campaign.project.copies import ProgramCopy, original_or_kept
 from commands.campaign.project.files import is_readable
 from commands.campaign.project.keeping import Used, copy_project, project_of
+from harness.checkers.signature import with_place
 from harness.errors import UserMistake
 from harness.records.crash_causes import NO_RECOVERY, UNDAMAGED, CrashCause, StoredCause
 from harness.records.old_crash_causes import is_same_failure
@@ -98,7 +99,8 @@ def fails_alike(folder: Path, cause: CrashCause, ending: Ending) -> bool:
     if not (symptom := ending.symptom):
         return False
     if cause.message:
-        return cause.message in (symptom.message, symptom.rough_message)
+        former = with_place(symptom.former_error, symptom.place)
+        return cause.message in (symptom.message, former, symptom.rough_message)
     # To match a cause without a message, a replay needs the rule of `old_crash_causes`.
     if symptom.hang_s or cause.hang_s:
         return bool(symptom.hang_s and cause.hang_s)

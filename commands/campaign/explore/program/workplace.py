@@ -39,6 +39,7 @@ from cluster.worlds.linux.orphans import adopt_orphans, kill_children
 from cluster.worlds.platforms import why_no_ptrace
 from commands.campaign.explore.program.steps import Commands, Forks, Step, become
 from commands.campaign.explore.symptom import Symptom, shortened
+from harness.checkers.signature import signed_error
 from harness.errors import UserMistake
 
 _PLAIN_PATH = re.compile(r"[\w./-]+", re.ASCII)
@@ -76,7 +77,13 @@ class Ending(msgspec.Struct, frozen=True):
             place = ""  # that is the verdict of the check, and no crash
         # Some checks tell their failures apart by exit codes alone.
         lead = "" if self.code == 1 else f"{how}: "
-        return Symptom(words, lead + signed_message(error), rough_message=lead + rough, place=place)
+        return Symptom(
+            words,
+            lead + signed_error(error),
+            rough_message=lead + rough,
+            place=place,
+            former_error=lead + signed_message(error),
+        )
 
     @property
     def lacks_a_call(self) -> bool:
