@@ -9,8 +9,8 @@ from cluster.log_record import plain_text, read_record
 from cluster.telling_line import signed_message, tells_of_trouble
 from cluster.trace import Event, Fault, Repaired, Restored, Started, Stopped, VersionStarted
 from harness.checkers.finding import Finding
-from harness.checkers.invariant_names import name_of
 from harness.checkers.run.paired_faults import paired_faults
+from harness.checkers.run.recovery import is_about_recovery
 from harness.checkers.run.struck_faults import CRASHES
 from harness.checkers.trace_views import once_per_trace, rare_events
 from harness.fault_names import fault_name
@@ -39,11 +39,6 @@ class NodePast(NamedTuple):
 class _Said(NamedTuple):
     at_ns: int
     line: str
-
-
-def is_about_recovery(found: Finding) -> bool:
-    """Return whether a finding says that a node or the system did not serve again in time."""
-    return name_of(found.invariant) == "cluster-recovers"
 
 
 def past_of(found: Finding, at_ns: int, context: Context) -> NodePast:

@@ -12,11 +12,11 @@ from harness.checkers.finding import Finding
 from harness.checkers.finding_order import FindingKind, alike, is_cause
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.run.circumstances import where_it_showed
+from harness.checkers.run.recovery import is_about_recovery
 from harness.checkers.signature import error_and_place
 from harness.run_result import RunResult
 from harness.verdict import STIMULI
 from reports.incidents import incidents
-from reports.node_past import is_about_recovery
 from reports.totals import CAPPED, is_capped, shown_kinds
 from reports.wording import counted
 

@@ -19,7 +19,7 @@ from harness.checkers.checker import Verdict
 from harness.checkers.exits import exit_that_keeps_down
 from harness.checkers.finding import Finding
 from harness.checkers.run.circumstances import UNSYNCED, ZEROS
-from harness.checkers.run.recovery import longer_wait
+from harness.checkers.run.recovery import is_about_recovery, longer_wait
 from harness.checkers.traits import Traits
 from harness.records.explanation import Frame
 
@@ -86,7 +86,7 @@ def with_waits(
         is_unserved = traits.promise in ("recovery", "progress") and not found.event
         if not (found.advice or is_unserved) or exit_that_keeps_down(trace, found.node, at_ns):
             return found
-        if not found.advice and "_timeout_s" not in found.what:
+        if is_about_recovery(found) and not found.advice:
             found = found.replace(advice=longer_wait())
         waits = [wait for one in _nearest(seen, at_ns, trace) for wait in waits_of(one, trace)]
         waits = [one for one in waits if not one.dead or one.dead.quiet_since_ns <= at_ns]

@@ -17,6 +17,8 @@ import msgspec
 from cluster.node_names import is_majority, service_of
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, obstructed, untested
+from harness.checkers.finding import Finding
+from harness.checkers.invariant_names import name_of
 from harness.checkers.run.availability import (
     CATCH_UP,
     RECOVERY_LIMIT_NS,
@@ -121,6 +123,11 @@ class LockAwareRecovery:
             "release got no answer; let recovery_timeout_s be longer than its lease"
         )
         return untested(self.name, verdict.facts, what)
+
+
+def is_about_recovery(found: Finding) -> bool:
+    """Return whether a finding says that a node or the system did not serve again in time."""
+    return name_of(found.invariant) == "cluster-recovers"
 
 
 def longer_wait(option: str = "recovery_timeout_s") -> str:

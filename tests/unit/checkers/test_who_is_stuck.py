@@ -83,6 +83,19 @@ def test_a_stack_without_code_of_the_user_ends_at_the_library_that_was_started()
     assert telling([frames[0], ASK, *frames]) == [frames[0], ASK]
 
 
+@pytest.mark.parametrize(
+    ("invariant", "is_advised"), [("cluster-recovers", True), ("keys-take-writes", False)]
+)
+def test_only_a_recovery_can_get_the_advice_to_wait_longer(invariant, is_advised):
+    """Its page shows that only after progress. A stuck key has no log that could tell."""
+    found = {"checker": "any", "what": "late", "invariant": invariant, "time_ns": 30 * S}
+    verdict = Verdict(valid=False, evidence=[found])
+
+    [found] = with_waits(verdict, Traits(promise="progress"), seen=[], trace=[]).evidence
+
+    assert bool(Finding.of(found).advice) == is_advised
+
+
 def test_a_finding_gets_the_place_and_loses_the_files_of_the_dependency():
     """Wrong data is no hang, and a new process tells nothing about an earlier one."""
     restart = replace(started("n1", 2), at_ns=20 * S)
