@@ -241,11 +241,12 @@ def print_check(results: Mapping[str, Any]) -> None:
         lines = [f"  ! {first}", *(f"    {line}" for line in more)]
         blocks.append(Block(Need.EVIDENCE if number else Need.ALWAYS, lines))
     if len(evidence) > FINDINGS_SHOWN:
-        count = f"  ! showing {FINDINGS_SHOWN} of {len(evidence)} findings; --json has all"
+        count = f"  ! {len(evidence):,} findings in all; --json has each of them"
         blocks.append(Block(Need.ALWAYS, [count]))
     lines = [line for block in blocks for line in block.lines]
-    # One line is left for the report.
-    click.echo("\n".join(fitted(blocks, FAILURE_LINES - 1) if results.valid is False else lines))
+    if results.valid is False:  # one line is left for the report
+        lines = fitted(blocks, FAILURE_LINES - 1, ", or give --json")
+    click.echo("\n".join(lines))
 
 
 def _describe_fact(fact: str, value: Any) -> str:

@@ -23,8 +23,10 @@ def _begin() -> None:
     # Before packages of the same names that the caller may have installed.
     sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
     from cluster.python_path import restore_python_path
+    from commands.cli.fitting import keep_whole_paths
 
     restore_python_path()
+    keep_whole_paths()
 
 
 def explore(given: dict[str, Any]) -> int:

@@ -37,7 +37,7 @@ from commands.campaign.systems.known_client import client_class
 from commands.campaign.systems.options import NAME_RULE
 from commands.cli.crash_causes import cause_lines
 from commands.cli.exit_codes import exit_for
-from commands.cli.fitting import Verbatim, narrowed
+from commands.cli.fitting import Block, Need, Verbatim, fitted
 from commands.cli.headline import headline
 from commands.cli.output import print_result
 from commands.cli.progress import progress, ticking
@@ -100,18 +100,19 @@ def explore_one_system(
     page = _page_of(found, name_of(kind), rule)
     (folder / "report.html").write_text(render_crash_page(page), encoding="utf-8")
     phase = f"{WRITES} writes and a restart" if load else "its first start"
-    lines = _describe(found, name_of(kind), phase, power=power)
-    lines[1] += "; operations that leave the same disk count once"
-    lines += [f"  unknown: {reason}" for reason in found.unknown]
-    lines += [f"  tried:     {tried_phrase(page)}"] if power else []
+    merged = "; operations that leave the same disk count once"
+    blocks = _describe(found, name_of(kind), phase, power=power, of_operations=merged)
+    blocks += [Block(Need.DETAIL, [f"  unknown: {reason}"]) for reason in found.unknown]
+    blocks.append(Block(Need.CONTEXT, [f"  tried:     {tried_phrase(page)}"] if power else []))
     if found.findings:
         first = found.findings[0]
-        lines += [
+        lines = [
             Verbatim(f"  logs and disks: {Path(first.folder).parent}"),
             f"  to repeat one, add: --at {first.crash.operation}:{first.crash.number}",
             Verbatim(f"  report:    {folder / 'report.html'}"),
         ]
-    result = _print(found, name_of(kind), lines, json=json, quiet=quiet)
+        blocks.append(Block(Need.ALWAYS, lines))
+    result = _print(found, name_of(kind), blocks, json=json, quiet=quiet)
     shutil.rmtree(folder / "nodes")
     (folder / "hosts").unlink()
     (folder / "results.json").write_bytes(msgspec.json.format(msgspec.json.encode(result)) + b"\n")
@@ -186,13 +187,13 @@ def explore_running_cluster(
     for one in found.findings:
         write_report(open_run(Path(one.folder)))
     phase = f"a node that {'starts again' if restart else 'serves'} in a running cluster"
-    lines = _describe(found, system, phase, power=power)
-    lines += [f"  unknown: {reason}" for reason in found.unknown[:_SHOWN]]
+    blocks = _describe(found, system, phase, power=power)
+    blocks += [Block(Need.DETAIL, [f"  unknown: {reason}"]) for reason in found.unknown[:_SHOWN]]
     if found.findings:
         folder = found.findings[0].folder
-        lines.append(Verbatim(f"  report:    {folder}/report.html"))
-        lines.append(Verbatim(f"  reproduce: {CALLED} replay {folder}"))
-    _print(found, system, lines, json=json, quiet=quiet)
+        lines = [f"  reproduce: {CALLED} replay {folder}", f"  report:    {folder}/report.html"]
+        blocks.append(Block(Need.ALWAYS, [*map(Verbatim, lines)]))
+    _print(found, system, blocks, json=json, quiet=quiet)
     return exit_for(found.valid, interrupted=searched.interrupted)
 
 
@@ -226,11 +227,13 @@ def _workload_for(kind: type[System]) -> str:
 
 
 def _print(
-    found: OperationCrashes, system: str, lines: list[str], *, json: bool, quiet: bool
+    found: OperationCrashes, system: str, blocks: list[Block], *, json: bool, quiet: bool
 ) -> dict[str, Any]:
-    """Print `lines`, the result as JSON, or both; return the result."""
+    """Print `blocks`, the result as JSON, or both; return the result."""
     result = {"valid": found.valid, "system": system, **msgspec.to_builtins(found)}
-    lines = narrowed(lines) if found.valid is False else lines
+    lines = [line for block in blocks for line in block.lines]
+    if found.valid is False:
+        lines = fitted(blocks, more=", or give --json")
     print_result("\n".join(lines), result, json=json, quiet=quiet)
     return result
 
@@ -253,7 +256,9 @@ def _counting(bar: Progress) -> Callable[[int, int, int], None]:
     )
 
 
-def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) -> list[str]:
+def _describe(
+    found: OperationCrashes, name: str, phase: str, *, power: bool, of_operations: str = ""
+) -> list[Block]:
     """Return the summary: the verdict, what was covered, and the findings."""
     operations = ", ".join(counted(count, kind) for kind, count in found.operations.items())
     wrong = "no findings" if found.struck else "so nothing was tested"
@@ -263,10 +268,8 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
         failing = sum(cause.failures for cause in found.causes) or len(found.findings)
         wrong = f"{failing} of them with findings"
     how = "power lost" if power else "killed"
-    lines = [
-        headline(found.valid, name, f"{how} at {found.struck} points of {phase}", wrong),
-        f"  without crashes: {operations}",
-    ]
+    verdict = headline(found.valid, name, f"{how} at {found.struck} points of {phase}", wrong)
+    lines = [f"  without crashes: {operations}{of_operations}"]
     if found.no_rename_in_s:
         lines.append(
             f"  never: no file was renamed in {found.no_rename_in_s:g} s of load; "
@@ -277,21 +280,27 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
         lines.append(f"  not reached again: {missed}")
     if found.left_out:
         lines.append(f"  left out: {found.left_out} more; --crashes and --budget set the limits")
-    if found.causes:
-        for cause in found.causes[:_CAUSES_SHOWN]:
-            lines += [*cause_lines(cause, ""), Verbatim(f"    image:     {cause.image}")]
-        if more := len(found.causes[_CAUSES_SHOWN:]):
-            lines.append(f"  ! and {more} more in the report")
-        return lines
-    lines += [
-        (
-            f"  ! before {finding.crash.operation} {finding.crash.number} ({finding.path}): "
-            f"{finding.what}"
-        )
-        for finding in found.findings[:_SHOWN]
+    blocks = [Block(Need.ALWAYS, [verdict]), Block(Need.CONTEXT, lines), *_finding_blocks(found)]
+    if power and found.findings and not found.causes:
+        blocks.append(Block(Need.DETAIL, [f"  limit: {SYNCFS}"]))
+    return blocks
+
+
+def _finding_blocks(found: OperationCrashes) -> list[Block]:
+    """Return the first causes, or the first findings of a phase that names no causes."""
+    told = [
+        [*cause_lines(cause, ""), Verbatim(f"    image:     {cause.image}")]
+        for cause in found.causes
+    ] or [
+        [f"  ! before {one.crash.operation} {one.crash.number} ({one.path}): {one.what}"]
+        for one in found.findings
     ]
-    if len(found.findings) > _SHOWN:
-        lines.append(f"  ! and {len(found.findings) - _SHOWN} more")
-    if power and found.findings:
-        lines.append(f"  limit: {SYNCFS}")
-    return lines
+    most = _CAUSES_SHOWN if found.causes else _SHOWN
+    blocks = [
+        Block(Need.EVIDENCE if number else Need.ALWAYS, lines)
+        for number, lines in enumerate(told[:most])
+    ]
+    if more := len(told[most:]):
+        where = " in the report" if found.causes else ""
+        blocks.append(Block(Need.ALWAYS, [f"  ! and {more} more{where}"]))
+    return blocks

@@ -3,11 +3,11 @@
 What is meant to be copied is never wrapped or left out.
 """
 
-import os
 import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from enum import IntEnum
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from commands.cli.wrapping import WIDTH, wrapped
@@ -17,6 +17,7 @@ _LABEL: Final = re.compile(r" +\S.*?\S {3,}| {6,}|\s*(?:[a-z]+: +|[!✓✗?–] 
 _LABEL_MAX: Final = 56
 _TO_A_RUN: Final = r"\w[^\s']*/\d{8}T\d{6}"
 _REPORT: Final = ("  report:", "  index:")
+_is_read_elsewhere: list[bool] = []
 
 
 class Verbatim(str):
@@ -77,13 +78,20 @@ def narrowed(lines: Iterable[str]) -> list[str]:
     return narrow
 
 
+def keep_whole_paths() -> None:
+    """Declare that the reader is in another folder: a test may have changed the current one."""
+    _is_read_elsewhere.append(True)
+
+
 def from_here(line: str) -> str:
     """Return `line` with relative paths for the runs that lie below the current folder.
 
     Other paths stay: they may be the words of a node, or name a program.
     """
+    if _is_read_elsewhere:
+        return line
     with suppress(OSError):  # that folder may be gone
-        here = re.escape(os.getcwd().rstrip("/"))  # noqa: PTH109 - as text
+        here = re.escape(str(Path.cwd()).rstrip("/"))
         below = re.compile(rf"(?<![^\s'=]){here}/(?={_TO_A_RUN})")
         return below.sub("", line) if here else line
     return line

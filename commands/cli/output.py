@@ -42,7 +42,7 @@ from harness.history.shown import printable
 from harness.manual import with_installed_pages
 from harness.records.cause_groups import signature_of
 from harness.records.failure_cause import Cause
-from harness.records.job import job_of
+from harness.records.job import JobPart, job_of
 from harness.run_result import Summary
 from harness.store import NotARunFolder, open_run
 from reports.accounts import (
@@ -306,7 +306,7 @@ def _tested(summary: Summary) -> list[str]:
 
 def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str = "") -> None:
     """Print a job: first the parts that did not pass, and then the verdict of all together. Of
-    several failures only the first is printed, so that it fits.
+    several failures only the first is told in full, so that it fits.
 
     `places` say what ran in each part, and `page` shows them all.
     """
@@ -314,6 +314,9 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str 
     if failed := [one for one in parts if one.valid is False]:
         verdict = narrowed(_job_lines(summaries, places, page, with_reason=False))
         blocks = _blocks(failed[0])[: -1 if page else None]  # the page links its report
+        for summary, part in zip(summaries, job_of(summaries, places).parts, strict=False):
+            if part.valid is not True and summary is not failed[0]:
+                blocks.append(Block(Need.ALWAYS, _part_in_short(part, len(summary.evidence))))
         most = FAILURE_LINES - len(verdict) - 1
         _print_lines([*fitted(blocks, most, ", or give --verbose"), "", *verdict])
         return
@@ -321,6 +324,11 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str 
         print_summary(summary)
         click.echo()
     print_job_verdict(summaries, places, page)
+
+
+def _part_in_short(part: JobPart, findings: int) -> list[str]:
+    count = f", {counted(findings, 'finding')}" if findings else ""
+    return wrapped("  also:      ", f"{part.place}{count}: {part.reason}", 2)
 
 
 def print_job_verdict(summaries: Sequence[Summary], places: Sequence[str], page: str) -> None:

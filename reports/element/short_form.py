@@ -95,12 +95,12 @@ def _told(name: str, shown: list[Line], card: Card) -> list[str]:
     return told
 
 
-def _fitted_rows(line: Line, room: int) -> list[str]:
+def _fitted_rows(line: Line, width: int) -> list[str]:
     """The wrong step and the place of a stuck thread are worth a second line each."""
-    rows = [row.partition(CALLED_IN)[0] if len(row) > room else row for row in _rows(line)]
+    rows = [row.partition(CALLED_IN)[0] if len(row) > width else row for row in _rows(line)]
     if line.here or line.sign in (STUCK, DEAD_WAIT):
-        return [part for row in rows for part in textwrap.wrap(_cut(row, 3 * room // 2), room)]
-    return [_cut(row, room) for row in rows]
+        return [part for row in rows for part in textwrap.wrap(_cut(row, 3 * width // 2), width)]
+    return [_cut(row, width) for row in rows]
 
 
 def _rows(line: Line) -> list[str]:
@@ -115,7 +115,7 @@ def _deed(line: Line) -> tuple[str, str]:
     return line.who, line.text.partition("; ")[0]
 
 
-def _cut(text: str, room: int) -> str:
+def _cut(text: str, width: int) -> str:
     """Leave out the middle, because the end tells the fate of a write."""
-    text, half = " ".join(text.split()), (room - 1) // 2
-    return text if len(text) <= room else f"{text[:half]}…{text[-half:]}"
+    text, half = " ".join(text.split()), (width - 1) // 2
+    return text if len(text) <= width else f"{text[:half]}…{text[-half:]}"

@@ -342,7 +342,8 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
     return "\n".join(
         [
             summary["what"],
-            f"  {sizes}; {end}",
+            f"  {sizes}",
+            f"  {end}",
             *load_lines(summary["after"]["operations"], summary["load_operations"]),
             *needed_lines(summary),
             f"  {summary['failed']} of {summary['runs']} runs failed",

@@ -52,7 +52,8 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
     )
     lines = [
         Cause(**summary["cause"]).words,
-        f"  {sizes}; {end}",
+        f"  {sizes}",
+        f"  {end}",
         *load_lines(summary["operations"], summary.get("load_operations")),
         *needed_lines(summary),
         f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",

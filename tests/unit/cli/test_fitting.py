@@ -4,9 +4,12 @@ import os
 
 import pytest
 
+from cluster.worlds.world import DiskCrash
+from commands.campaign.explore.operation_crashes import CrashFinding, OperationCrashes
 from commands.campaign.run import sign_of_life
 from commands.campaign.run.sign_of_life import Silence, showing_life
-from commands.cli import main
+from commands.cli import explore_system, main
+from commands.cli.check_file import print_check
 from commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted, from_here, narrowed
 from commands.cli.wrapping import WIDTH
 
@@ -64,6 +67,35 @@ def test_a_failure_of_the_reference_cluster_fits_and_has_one_command(tmp_path, m
     assert output.count("store/registry/") == 2, "the run, and its report"
     for label in ("broken:", "after:", "words:", "story:", "shrink:"):
         assert f"\n  {label}" in output
+
+
+def test_the_findings_of_an_explored_server_fit(capsys):
+    """Those that are left out are counted."""
+    crashes = (DiskCrash(operation="write", number=number) for number in range(1, 21))
+    findings = [CrashFinding(one, "wal", "it does not start " * 12, "run") for one in crashes]
+    found = OperationCrashes(
+        valid=False, operations={"write": 20}, crashes=20, struck=20, start_s=1, findings=findings
+    )
+    blocks = explore_system._describe(found, "mydb", "its first start", power=False)
+
+    explore_system._print(found, "mydb", blocks, json=False, quiet=False)
+
+    lines = capsys.readouterr().out.splitlines()
+    assert len(lines) <= FAILURE_LINES
+    assert lines[-2:] == [
+        "  ! and 8 more",
+        "  left out:  15 of 39 lines; see the report, or give --json",
+    ]
+
+
+def test_a_check_counts_all_findings_however_many_fit(capsys):
+    """Only two of these do."""
+    evidence = [{"what": "a cycle" + "\nstep" * 8}] * 7
+
+    print_check({"valid": False, "file": "h.edn", "evidence": evidence})
+
+    output = capsys.readouterr().out
+    assert (output.count("a cycle"), output.count("7 findings in all")) == (2, 1)
 
 
 def test_only_a_long_silence_gets_a_line():

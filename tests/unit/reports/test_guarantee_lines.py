@@ -101,6 +101,18 @@ def test_worlds_are_valid_only_together(
     assert not any(line.startswith("VALID") for line in lines[1:])
 
 
+@pytest.mark.parametrize("valid", [False, "unknown"])
+def test_a_failed_job_counts_the_findings_of_its_other_parts(valid, capsys) -> None:
+    """It also quotes the first of them."""
+    evidence = [{"checker": "set", "what": f"element {one} is missing"} for one in (7, 8)]
+    other = registry(valid=valid).replace(evidence=evidence)
+
+    print_worlds([registry(valid=False), other], ["100 simulated seeds", "3 real processes"])
+
+    also = "  also:      3 real processes, 2 findings: element 7 is missing"
+    assert [one for one in capsys.readouterr().out.splitlines() if "also:" in one] == [also]
+
+
 @pytest.mark.parametrize("count", [EVIDENCE_MAX - 1, EVIDENCE_MAX])
 def test_a_finding_is_wrapped_and_names_the_limit_that_it_reached(count: int) -> None:
     """Findings about one entry count one by one, as on the page."""
