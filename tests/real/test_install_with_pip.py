@@ -20,7 +20,9 @@ ROOT = Path(__file__).parents[2]
 
 
 def test_pip_installs_the_package_from_a_repository(tmp_path: Path) -> None:
-    """Its dependencies are left out, because they take minutes. It knows its commit."""
+    """Its dependencies are left out, because they take minutes. It passes the main job outside
+    the checkout, and knows its commit.
+    """
     [typed] = re.findall(r"`(pip install .*?)`", (ROOT / "docs" / "install.md").read_text())
     source = tmp_path / "source"
     shutil.copytree(ROOT, source, ignore=shutil.ignore_patterns(".*", "__pycache__", "store"))
@@ -40,7 +42,8 @@ def test_pip_installs_the_package_from_a_repository(tmp_path: Path) -> None:
     commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=source, text=True).strip()
     release = f"{VERSION} (commit {commit[:7]})"
     assert subprocess.check_output([program, "--version"], text=True) == f"reprise {release}\n"
-    subprocess.run([program, "run", "set", "--seed", "1", "--quiet"], cwd=tmp_path, check=True)
+    job = subprocess.check_output([program, "run", "--quiet"], cwd=tmp_path, text=True)
+    assert (job.partition(":")[0], job.count("✓")) == ("VALID  registry", 5)
     results = json.loads((tmp_path / "store/latest/results.json").read_text())
     assert (results["release"], results["commit"]["id"]) == (release, commit)
     assert release in (tmp_path / "store/latest/report.html").read_text()
