@@ -172,9 +172,13 @@ from cluster.worlds.real_time.timeline import WallTimeline
 
 async def main():
     with PowerDisk(Path(sys.argv[1], "source"), Path(sys.argv[1], "mount")) as disk:
-        if sys.argv[2] == "stopped":
+        file = open(disk.mount / "open", "w") if sys.argv[2] == "closing" else None
+        if sys.argv[2] != "deadlocked":
             os.kill(disk._process.pid, signal.SIGSTOP)
+            os.waitid(os.P_PID, disk._process.pid, os.WSTOPPED | os.WNOWAIT)
         print(flush=True)
+        if file:  # this call outlasts SIGKILL, like any that the daemon has read
+            file.close()
         if sys.argv[2] == "deadlocked":  # the daemon opens a file on its own disk
             disk._request(Record(str(disk.mount / "file"), [], []))
         (disk.mount / "file").touch()
@@ -213,7 +217,7 @@ def test_ctrl_c_ends_a_deadlocked_daemon_in_a_user_namespace(tmp_path):
 
 
 @pytest.mark.long("proofs")
-@pytest.mark.parametrize("how", ["stopped", "deadlocked"])
+@pytest.mark.parametrize("how", ["stopped", "closing", "deadlocked"])
 def test_a_stuck_daemon_ends_with_a_harness_that_is_killed(tmp_path, how):
     """It removes its mount too."""
     with stuck_harness(tmp_path, how) as harness:

@@ -9,6 +9,8 @@ from __future__ import annotations
 import socket
 import subprocess
 import threading
+from collections.abc import Callable
+from concurrent.futures import Future
 from contextlib import suppress
 from pathlib import Path
 
@@ -30,18 +32,30 @@ _KILLED_S = 1.0
 
 
 class DaemonWatch:
-    """Watches the daemon of the disk at `mount`, which listens at `control`, until `stop`."""
+    """Watches the daemon of the disk at `mount`, which listens at `control`, until `stop`.
 
-    def __init__(self, daemon: subprocess.Popen[str], control: Path, mount: Path) -> None:
+    Its thread also calls `start`, because the end of that thread wakes a stopped daemon. A thread
+    whose call the daemon has read would not end, even if the harness is killed.
+    """
+
+    def __init__(
+        self, start: Callable[[], subprocess.Popen[str]], control: Path, mount: Path
+    ) -> None:
         self.failure: WorldFailed | None = None
         """Why the disk was given up."""
         self.limit_s = ANSWER_S * slowness()
-        self._daemon, self._control, self._mount = daemon, control, mount
+        self._control, self._mount = control, mount
+        self._started: Future[subprocess.Popen[str]] = Future()
         self._watchdog = WATCHDOG.get()
         self._silent_s = 0.0
         self._over = threading.Event()
-        self._thread = threading.Thread(target=self._watch, daemon=True)
+        self._thread = threading.Thread(target=self._watch, args=[start], daemon=True)
         self._thread.start()
+
+    @property
+    def daemon(self) -> subprocess.Popen[str]:
+        """Its process. Raises what `start` has raised."""
+        return self._started.result()
 
     def stop(self, end_s: float) -> None:
         """Wait up to `end_s` for the daemon to end by itself; then end it, and its mount.
@@ -50,7 +64,7 @@ class DaemonWatch:
         """
         was_silent = self._silent_s >= HURRIED_S
         try:
-            self._daemon.wait(0 if self.failure else end_s)
+            self.daemon.wait(0 if self.failure else end_s)
         except subprocess.TimeoutExpired:
             if was_silent:  # so the nodes have waited for it, which must not be held against them
                 self._report()
@@ -59,8 +73,13 @@ class DaemonWatch:
             self._end_disk()
             self._thread.join()
 
-    def _watch(self) -> None:
-        while not self._over.wait(TICK_S) and self._daemon.poll() is None:
+    def _watch(self, start: Callable[[], subprocess.Popen[str]]) -> None:
+        try:
+            self._started.set_result(start())
+        except Exception as error:  # noqa: BLE001 - `daemon` raises it
+            self._started.set_exception(error)
+            return
+        while not self._over.wait(TICK_S) and self.daemon.poll() is None:
             if self._answers():
                 self._silent_s = 0.0
             elif self._is_late():
@@ -106,7 +125,7 @@ class DaemonWatch:
             self._watchdog.give_up(self.failure)
 
     def _end_disk(self) -> None:
-        self._daemon.kill()
+        self.daemon.kill()
         unmount_at(self._mount)
         with suppress(subprocess.TimeoutExpired):  # a user cannot always abort its connection
-            self._daemon.wait(_KILLED_S)
+            self.daemon.wait(_KILLED_S)

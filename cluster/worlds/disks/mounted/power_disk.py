@@ -29,6 +29,7 @@ import tempfile
 import time
 from collections.abc import Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import IO, Literal, Self
 
@@ -185,17 +186,9 @@ class PowerDisk:
         self.mount.mkdir(parents=True, exist_ok=True)
         prefix = f"{_FOLDER_PREFIX}{os.getpid()}.{start_ticks(os.getpid())}-"
         self._private = Path(tempfile.mkdtemp(prefix=prefix, dir=runtime_directory()))
-        with (self._private / "errors").open("wb") as errors:
-            self._process = subprocess.Popen(
-                self._command(self._private),
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=errors,
-                text=True,
-                start_new_session=True,
-                env={**os.environ, "PYTHONPATH": module_path()},
-            )
-        self._watch = DaemonWatch(self._process, self._private / "control", self.mount)
+        start_daemon = partial(self._start_daemon, self._private)
+        self._watch = DaemonWatch(start_daemon, self._private / "control", self.mount)
+        self._process = self._watch.daemon
         assert self._process.stdout is not None
         if self._process.stdout.readline() != "ready\n":
             self._watch.stop(END_S)
@@ -330,6 +323,18 @@ class PowerDisk:
     def __exit__(self, *_: object) -> None:
         """Close."""
         self.close()
+
+    def _start_daemon(self, private: Path) -> subprocess.Popen[str]:
+        with (private / "errors").open("wb") as errors:
+            return subprocess.Popen(
+                self._command(private),
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=errors,
+                text=True,
+                start_new_session=True,
+                env={**os.environ, "PYTHONPATH": module_path()},
+            )
 
     def _command(self, private: Path) -> list[str]:
         folders = ["--source", str(self.source), "--mount", str(self.mount)]
