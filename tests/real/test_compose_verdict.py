@@ -113,8 +113,9 @@ def test_the_exit_code_is_the_verdict(clone: Clone) -> None:
 
     output = clone.run(f"{clone.chaos} run --world docker --bug B-S1", 1)
     assert re.search(r"(?m)^INVALID", output)
-    words = re.search(r"docker[ -]compose run --rm chaos (run --scenario .+)", output)[1]
-    assert "INVALID" in clone.run(f"{clone.chaos} {words} --world sim", 1)
+    assert "then 5 containers failed" in output
+    words = re.search(r"reproduce: docker[ -]compose run --rm chaos (replay .+)", output)[1]
+    assert "INVALID" in clone.run(f"{clone.chaos} {words}")
     assert (containers(), control_container()) == ([], "")
     clone.run("rm -r store")
 

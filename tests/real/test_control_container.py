@@ -201,4 +201,4 @@ def test_a_wheel_without_extras_is_enough(project: Project) -> None:
 
     assert "not fsynced" in output
     assert f"{control} replay" in output
-    assert f"{control} shrink" in output
+    assert "run that with shrink in place of replay" in output

@@ -150,7 +150,7 @@ def test_a_replay_suggests_the_same_crash_as_its_run(tmp_path, capsys):
     steps = [*STEPS["acknowledge"], "restore n1", "sleep 200", *STEPS["append_to_log"]]
     run = failed_run(tmp_path, "-g", steps)
     assert len(read_explanation(run).stacks) == 2
-    suggestion = re.compile(r"crashed: .*|--until .*")
+    suggestion = re.compile(r"crashed: .*|--until \S+ --debug \S+")
     first = suggestion.findall(capsys.readouterr().out)
 
     assert main(["replay", str(run)]) == 0

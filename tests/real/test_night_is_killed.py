@@ -118,7 +118,7 @@ def test_a_night_killed_twice_and_interrupted_once_goes_on_where_it_stopped(tmp_
     failure = page.partition("<article")[2].partition("</article>")[0]
     program = re.escape(str(EXAMPLES.parent / "reprise"))  # the night's folder has no ./reprise
     assert re.search(rf"<code>{program} replay \S+/shrunk</code>", failure)
-    assert 'class="timeline"' in failure
+    assert re.search(r'class="timeline[ "]', failure)
     for name in ("shrunk/test_shrunk.py", "shrunk/shrink.html"):
         [link] = [link for link in links if link.endswith(name)]
         assert link in failure

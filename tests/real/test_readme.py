@@ -32,7 +32,9 @@ def test_the_first_command_prints_the_kills_and_the_three_guarantees(
     code = main(["run", "--store", str(tmp_path), "--quiet"])
 
     shown = re.sub(r"\d[\d,]*", "N", shown_after("run"))
-    assert re.sub(r"\d[\d,]*", "N", capsys.readouterr().out).startswith(shown)
+    printed = re.sub(r"\d[\d,]*", "N", capsys.readouterr().out)
+    # Once the quorum has halted, the last real replica may never learn of the entry.
+    assert printed.replace("; for N the run ended before that", "").startswith(shown)
     assert (code, shown.count("✓")) == (0, 5)
 
 

@@ -257,6 +257,7 @@ def test_a_machine_that_cannot_destroy_sockets_runs_a_system_and_says_so(tmp_pat
     system.write_text(APPLICATION.format(script=WORKS, database="redis"))
     command = [Path(__file__).parents[2] / "reprise", "run", "set", "--system", system]
     command += ["--world=local", "--nemesis=power", "--time-limit=2", "-o", "interval_s=0.5"]
+    command.append("--verbose")  # Redis may lose writes here, and a failure is cut short
 
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
 

@@ -107,7 +107,7 @@ def test_a_client_that_crashes_the_process_is_reported_as_such(command, how, cod
         env={**os.environ, "TMPDIR": str(Path.cwd())} if command == "lint" else None,
     )
 
-    said = done.stdout + done.stderr
+    said = " ".join((done.stdout + done.stderr).split())  # long lines are wrapped
     assert (done.returncode, bool(re.search(f"crashed the process{says}", said))) == (code, 1), said
     assert [*Path().rglob("nodes/n1/node.log")]
 

@@ -228,7 +228,7 @@ def test_nothing_is_left_of_a_search_that_is_ended(tmp_path: Path, number: signa
 def test_slow_motion_is_left_out_where_packets_cannot_be_delayed(
     require, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, broken: str
 ) -> None:
-    """The default search draws it, and must run on every machine."""
+    """The default search draws it, and must run on every machine. Its steps need not strike."""
     require("etcd", "is a cluster")
     if broken:
         (tmp_path / broken).symlink_to("/bin/false")
@@ -236,7 +236,7 @@ def test_slow_motion_is_left_out_where_packets_cannot_be_delayed(
     file = tmp_path / "scenario.toml"
     steps = json.dumps(["slow-motion 80", "await-writes 1", "await-calm"])
     text = SCENARIO.format(compaction="", steps=steps).replace("./db.py", "etcd")
-    file.write_text(text.replace('options = { compaction = "" }', ""))
+    file.write_text(text.replace('options = { compaction = "" }', "must_strike = false"))
 
     summary = summary_of(command(tmp_path, "run", "--scenario", str(file)))
 
