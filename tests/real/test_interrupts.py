@@ -135,7 +135,9 @@ def on_hosts() -> set[tuple[int, str]]:
 
 @pytest.mark.parametrize("case", CASES, ids="-".join)
 def test_one_ctrl_c_ends_a_run_and_leaves_nothing(tmp_path, require, processes, case) -> None:
-    """It exits with 130 and says nothing but that it was interrupted."""
+    """It exits with 130 and says nothing but that it was interrupted, and where a start has left
+    its logs.
+    """
     moment, subject, world = case
     for needed in ("docker", "etcd", "fuse", "namespaces"):
         require(needed, "is part of the runs")
@@ -170,7 +172,9 @@ def test_one_ctrl_c_ends_a_run_and_leaves_nothing(tmp_path, require, processes, 
             harness.wait(end_s - time.monotonic())
 
     said = re.sub(r"reprise: (reaching|building) .*|.*left by .*", "", errors.read_text()).strip()
+    said, is_early, logs = said.partition("; the load had not begun\n  logs of all nodes: ")
     assert (harness.returncode, said) == (130, "reprise: interrupted"), said
+    assert not is_early or (moment in ("preparation", "start-up") and Path(logs).is_dir()), logs
     # At once: any other run would remove what a dead one has left.
     assert left_here(tmp_path, harness.pid, runs.get(harness.pid, "")) == []
     while left := [*processes(), *(on_hosts() - before if world == "ssh" else ())]:
