@@ -22,6 +22,7 @@ from harness.checkers.objects.further_rules import (
     set_at_each_node,
 )
 from harness.checkers.objects.last_balances import LastBalances
+from harness.checkers.objects.late_writes import LATE_WRITES
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.objects.watch import Watch
 from harness.errors import UserMistake, allowed_names
@@ -64,6 +65,8 @@ MAY_BE_STALE: Final = ("durable", "at-least-once")
 
 def with_further_rules(workload: str, promise: str, checker: Checker) -> Checker:
     """Return the `checker` of a promise with the rules for what its model leaves unjudged."""
+    if workload in LATE_WRITES and promise != "constant-total":  # that one allows lost transfers
+        checker = WithRule(checker, LATE_WRITES[workload])
     match workload, promise:
         case "append", _:
             return WithRule(checker, lists_at_each_node)

@@ -87,8 +87,8 @@ PIPED_BYTES_MAX: Final = 1 << 32
 @click.option(
     "--nil",
     type=click.Choice(["absent", "unknown"]),
-    help="What a register's read of nil means: no value, or result unknown (default: as in the "
-    "tool that owns the format).",
+    help="What a register's read of nil means: no value, or result unknown (default: no value; "
+    "for Jepsen's formats the verdict is unknown if it depends on this).",
 )
 @click.option(
     "-g", "--group-size", type=click.IntRange(0), help="long-fork: number of registers per read."

@@ -24,6 +24,7 @@ import numpy as np
 from commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted
 from commands.cli.headline import headline
 from commands.cli.parameter_types import unknown_name
+from commands.cli.restored_run import ask_across, restores_beside
 from harness.check.models import CONVENTIONS, JUDGES, Judge
 from harness.check.operations import ANY_INITIAL
 from harness.check.request import Question
@@ -104,7 +105,8 @@ def _check(path: Path, options: CheckOptions) -> CheckedFile:
     try:
         model = model_for(options)
         question = _check_request(path, options, model)
-        verdict = model.ask(question)
+        restores = restores_beside(question.path)
+        verdict = ask_across(restores, model, question) if restores else model.ask(question)
     except OSError as error:
         raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
     except RecursionError:

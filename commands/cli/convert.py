@@ -17,6 +17,7 @@ from harness.errors import UserMistake
 from harness.history.joint import OF_CONVENTION, part_of, require_workload, workloads_among
 from harness.history.operation import BESIDE_THE_LOAD, Operation
 from harness.history.shown import printable
+from harness.history.stores import require_one_store
 
 VIEWER: Final = "porcupine"
 """The format that is not a history: the data of Porcupine's viewer."""
@@ -107,13 +108,20 @@ def _convert(file: Path, values: dict[str, Any], out: BinaryIO) -> None:
     """Write `file` to `out`. Raise UserMistake for wrong options and HistoryDamaged for an
     unreadable history.
     """
-    from harness.formats.catalogue import FORMATS, detect, find_history, load_operations
+    from commands.cli.restored_run import restores_beside
+    from harness.formats.catalogue import FORMATS, detect, find_history, load_operations, origin_of
     from harness.formats.writers import WRITERS
 
     path = find_history(file)
     name = detect(path) if values["format_name"] == "auto" else values["format_name"]
     if name not in FORMATS:
         raise unknown_name("format", name, FORMATS)
+    require_one_store(path)
+    if restores_beside(path):
+        raise UserMistake(
+            f"the run of {path} has restored a backup, which no format can express: the writes "
+            "that it took back would count as lost. Give the run itself to check"
+        )
     if values["to"] == VIEWER:
         _to_viewer(path, name, values, out)
         return
@@ -129,9 +137,25 @@ def _convert(file: Path, values: dict[str, Any], out: BinaryIO) -> None:
     if name == "jsonl" and values["to"] != "jsonl":
         operations = _of_the_workload(operations)
     try:
-        WRITERS[values["to"]](operations, out)
+        _write(operations, values["to"], origin_of(path, name), out)
     except TypeError as error:
         raise UserMistake(f"{path} cannot be written as {values['to']}: {error}") from None
+
+
+def _write(operations: list[Operation], to: str, origin: str, out: BinaryIO) -> None:
+    """Write `operations`, which have the conventions of `origin`, in the format `to`."""
+    from harness.formats.catalogue import FORMATS
+    from harness.formats.origin import CAN_NOTE, with_origin
+    from harness.formats.writers import WRITERS
+
+    if to in CAN_NOTE and FORMATS[origin].conventions != FORMATS[to].conventions:
+        lines = io.BytesIO()
+        WRITERS[to](operations, lines)
+        out.write(with_origin(lines.getvalue(), to, origin))
+        return
+    WRITERS[to](operations, out)
+    if FORMATS[origin].timed and not FORMATS[to].timed:
+        click.echo(f"reprise: left out, as {to} has no room for it: the real time", err=True)
 
 
 def _of_the_workload(operations: list[Operation]) -> list[Operation]:
@@ -144,7 +168,7 @@ def _of_the_workload(operations: list[Operation]) -> list[Operation]:
 
 def _to_viewer(path: Path, name: str, values: dict[str, Any], out: BinaryIO) -> None:
     from harness.check.models import CONVENTIONS, JUDGES
-    from harness.formats.catalogue import FORMATS, load_columns
+    from harness.formats.catalogue import FORMATS, load_columns, origin_of
     from harness.formats.porcupine_viewer import write
     from harness.history.conventions import independent
 
@@ -154,7 +178,7 @@ def _to_viewer(path: Path, name: str, values: dict[str, Any], out: BinaryIO) -> 
         raise unknown_name("model (--model)", values["model"], JUDGES)
     of_model = JUDGES[values["model"]].convention
     convention, workload = CONVENTIONS[of_model], OF_CONVENTION.get(of_model, "")
-    keyed = values["independent"] or FORMATS[name].keyed
+    keyed = values["independent"] or FORMATS[origin_of(path, name)].keyed
     columns, _ = load_columns(
         path, name, independent(convention) if keyed else convention, workload=workload
     )

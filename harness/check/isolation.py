@@ -68,18 +68,10 @@ def isolation(request: Question, kind: str) -> Verdict:
             transactions,
             models,
             edges_max=max(1, int(EDGES_MAX * request.budget_s / BUDGET_S)),
-            tolerated=() if kind == "list-append" else request.tolerated,
             also_forbidden=forbidden,
         )
     if any_order(transactions, forbidden):
         verdict = request.idle(verdict)
-    request.notes += [
-        (
-            f"{name} ({count:,} found) does not make the history invalid, as in Elle; "
-            f"with -a {name} it does"
-        )
-        for name, count in verdict.facts.get("tolerated", {}).items()
-    ]
     found = {*verdict.facts.get("anomalies", {}), *verdict.facts.get("anomalies_implied", ())}
     return verdict if found.isdisjoint(wanted) else replace(verdict, valid=False)
 

@@ -6,6 +6,7 @@ understood in a special way is in `notes`.
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
+from copy import copy
 from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
@@ -16,7 +17,13 @@ from msgspec.structs import replace
 
 from harness.check.operations import Specs, is_compared, problem_with
 from harness.checkers.checker import Verdict
-from harness.formats.catalogue import FORMATS, events_located, load_columns, load_operations
+from harness.formats.catalogue import (
+    FORMATS,
+    events_located,
+    load_columns,
+    load_operations,
+    origin_of,
+)
 from harness.formats.source import Source
 from harness.history.columns import (
     NIL,
@@ -45,8 +52,8 @@ class Question:
     forbidden in addition, or with `anomalies_only` instead of a default model.
 
     `initial` is the value of registers before the first write, or `ANY_INITIAL`. With `silent_nil`
-    reads of nil are left out (None: as the format says). `settings` are arguments of the checker,
-    by name. Of a joint run only the operations of `workload` count.
+    reads of nil are left out (None: see `with_either_nil`). `settings` are arguments of the
+    checker, by name. Of a joint run only the operations of `workload` count.
     """
 
     def __init__(
@@ -65,17 +72,19 @@ class Question:
         settings: Mapping[str, Any] | None = None,
         workload: str = "",
     ) -> None:
-        self._workload = workload
+        self.workload = workload
         self.path = path
         self.format_name = format_name
-        self.format = FORMATS[format_name]
+        self.format = FORMATS[origin_of(path, format_name)]
+        """The format whose conventions hold: that of the original, if `path` was converted."""
         self.keyed = keyed or self.format.keyed
         self.budget_s = budget_s
         self.consistency_models = tuple(consistency_models)
         self.anomalies = tuple(anomalies)
         self.anomalies_only = anomalies_only
         self.initial = initial
-        self._silent_nil = self.format.silent_nil if silent_nil is None else silent_nil
+        self._silent_nil = silent_nil
+        self.is_cut_off = False
         self.settings = settings or {}
         self.torn = ""
         """The unfinished end of the file, which was dropped. Set by loading, as the next two."""
@@ -95,7 +104,7 @@ class Question:
             self.format_name,
             self._convention,
             compared=compared,
-            workload=self._workload,
+            workload=self.workload,
         )
         self._add_notes(source, found)
         return found
@@ -130,26 +139,39 @@ class Question:
         ]
         return np.flatnonzero(np.isin(self.columns.returned, ends))
 
-    @cached_property
-    def silent(self) -> npt.NDArray[np.int64] | None:
-        """Rows of reads of nil that are left out; None if such a read saw that there is
-        no value.
+    def with_either_nil(self, judge: Callable[[npt.NDArray[np.int64] | None], Verdict]) -> Verdict:
+        """Return the verdict on registers. `judge` takes the rows of reads that are left out.
+
+        A read of nil saw that there is no value, or has an unknown result as in Knossos. Unless the
+        request or the format says which, only a verdict that holds for both counts.
         """
-        if not self._silent_nil:
-            return None
+        if self._silent_nil is False or (self._silent_nil is None and not self.format.silent_nil):
+            return judge(None)
         reads = [code for code, name in enumerate(self.columns.fs) if name == "read"]
         rows = np.flatnonzero(np.isin(self.columns.f, reads) & (self.columns.result == NIL))
-        if len(rows):
+        if self._silent_nil:
+            self.notes.append(f"reads of nil are left out, as in Knossos ({len(rows):,})")
+            return judge(rows)
+        strict = judge(None)
+        if strict.valid is True or not len(rows):
+            return strict
+        lenient = judge(rows)
+        if lenient.valid is False:
+            return lenient
+        if strict.valid is False:
             self.notes.append(
-                f"reads of nil are left out, as in Knossos ({len(rows):,}); "
-                "with --nil absent they saw that there is no value"
+                "the history is invalid if a read of nil saw no value (--nil absent); "
+                "if its result is unknown, as in Knossos, give --nil unknown"
             )
-        return rows
+        return replace(strict, valid="unknown")
 
-    @property
-    def tolerated(self) -> tuple[str, ...]:
-        """Anomalies of register transactions that this format allows unless asked for."""
-        return tuple(name for name in self.format.tolerated if name not in self.anomalies)
+    def about(self, path: Path, *, is_cut_off: bool) -> "Question":
+        """Return the same question about the history in `path`, which may lack its end."""
+        other = copy(self)
+        for loaded in ("columns", "operations", "transactions", "refused"):
+            vars(other).pop(loaded, None)
+        other.path, other.is_cut_off = path, is_cut_off
+        return other
 
     def idle(self, verdict: Verdict) -> Verdict:
         """Return `verdict`, or valid if nothing could go wrong (see `passed`), with a note."""
@@ -169,8 +191,8 @@ class Question:
         require_one_store(self.path)
         found, source = load_operations(self.path, self.format_name)
         if self.format_name == "jsonl" and (among := workloads_among(one.f for one in found)):
-            require_workload(self._workload, among, self.path, CHOOSE_A_MODEL)
-            found = part_of(found, self._workload)
+            require_workload(self.workload, among, self.path, CHOOSE_A_MODEL)
+            found = part_of(found, self.workload)
         with self.refusing():
             self.columns = encode(found, self._convention)
         self._add_notes(source, self.columns)

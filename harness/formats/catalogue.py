@@ -30,6 +30,7 @@ from harness.formats import (
     porcupine_json,
     porcupine_kv,
 )
+from harness.formats.origin import CAN_NOTE, noted_origin
 from harness.formats.source import HEAD_BYTES, Source
 from harness.history.columns import Columns, Events, Misfit, columns, events_from, without_collector
 from harness.history.conventions import Convention
@@ -53,10 +54,8 @@ class Format(msgspec.Struct, frozen=True, kw_only=True):
     * `keyed`: values are always [key, value].
     * `timed`: the order of operations is their order in time.
     * `refusals`: a compare-and-set that failed without an error saw another value.
-    * `silent_nil`: a register's read of nil has an unknown result, as in Knossos.
+    * `silent_nil`: a register's read of nil may have an unknown result, as in Knossos.
     * `as_knossos`: the value of a write's completion counts, see `harness.history.written`.
-    * `tolerated`: anomalies of transactions over registers that fail a history only on request, as
-      in Elle.
     * `unit`: what line numbers in messages count.
     """
 
@@ -67,14 +66,15 @@ class Format(msgspec.Struct, frozen=True, kw_only=True):
     refusals: bool = False
     silent_nil: bool = False
     as_knossos: bool = False
-    tolerated: tuple[str, ...] = ()
     unit: str = "line"
     read_events: Callable[[Source], Events] | None = None
     """A faster reader that returns the same events without creating operations."""
 
+    @property
+    def conventions(self) -> tuple[bool, ...]:
+        """What it means by a history. Formats with equal conventions differ only in syntax."""
+        return self.keyed, self.timed, self.refusals, self.silent_nil, self.as_knossos
 
-_ELLE_TOLERATES: Final = ("phantom",)
-"""Elle ignores reads of values that were never written."""
 
 # Before Python 3.11.5, a possessive group without `|(?!)` keeps what its failed round has read.
 _BLANK: Final = r"[\s,]*+(?:;[^\n]*+\n[\s,]*+|(?!))*+"
@@ -99,7 +99,6 @@ FORMATS: Final[dict[str, Format]] = {
         begins=re.compile(r'\s*\[\s*(?:\{\s*"|\])'),
         silent_nil=True,
         as_knossos=True,
-        tolerated=_ELLE_TOLERATES,
     ),
     "porcupine-kv": Format(
         read=porcupine_kv.read,
@@ -110,7 +109,6 @@ FORMATS: Final[dict[str, Format]] = {
         read=jepsen_edn.read,
         silent_nil=True,
         as_knossos=True,
-        tolerated=_ELLE_TOLERATES,
         read_events=edn_scanned.read_events,
         begins=re.compile(
             f"{_BLANK}(?:[\\[(]{_BLANK})?(?:{_MAP}|{_VECTOR})|{_BLANK}(?:\\[\\s*\\]|\\(\\s*\\))\\s*\\Z"
@@ -187,6 +185,15 @@ def detect(path: Path) -> str:
     )
 
 
+def origin_of(path: Path, name: str) -> str:
+    """Return the format from which `path` was converted, or else its own, which is `name`."""
+    if name not in CAN_NOTE or path.is_dir():
+        return name
+    with open_decoded(path, HEAD_BYTES) as file:
+        origin = noted_origin(file.read(HEAD_BYTES))
+    return origin if origin in FORMATS else name
+
+
 @contextmanager
 def opened(path: Path, name: str) -> Iterator[Source]:
     """Open `path` as a `Source` for the format `name`. Raise OSError and UserMistake."""
@@ -214,7 +221,7 @@ def load_columns(
     """
     require_one_store(path)
     with events_located(path, name), opened(path, name) as source:
-        events, as_knossos = _read_events(source, name), FORMATS[name].as_knossos
+        events, as_knossos = _read_events(source, name), FORMATS[origin_of(path, name)].as_knossos
         if name == "jsonl" and (among := workloads_among(events.fs)):
             require_workload(workload, among, path, CHOOSE_A_MODEL)
             events = _part_of(events, workload)

@@ -24,6 +24,7 @@ from harness.formats.line_shape import (
     Shape,
 )
 from harness.formats.missing_processes import UNNAMED
+from harness.formats.origin import ORIGIN_KEY
 from harness.formats.scanning import scan_events, scanning_pays
 from harness.formats.source import Source
 from harness.history.columns import INFO, INVOKE, Events, events_from
@@ -42,7 +43,9 @@ _FIELDS: Final = {
     "value": VALUE,
     "error": SKIPPED,
     "node": SKIPPED,
+    ORIGIN_KEY: SKIPPED,
 }
+_OPTIONAL: Final = ("value", "error", "node", ORIGIN_KEY)
 _PLAIN: Final = b"0123456789-\n []nil"
 _field = re.compile(FIELD)
 _values: msgspec.json.Decoder[Any] = msgspec.json.Decoder()
@@ -107,7 +110,7 @@ def _shape_of(line: bytes) -> Shape:
     return Shape(
         keys=[f":{key} ".encode() for key in all_keys],
         fields=[_FIELDS[key] for key in all_keys],
-        optional=[key not in keys or key in ("value", "error", "node") for key in all_keys],
+        optional=[key not in keys or key in _OPTIONAL for key in all_keys],
         before_name=b":",
         behind_name=b"",
     )

@@ -12,6 +12,7 @@ from harness.checkers.checker import Checker, Run, Verdict, check_safely, merge_
 from harness.checkers.evidence import EVIDENCE_MAX
 from harness.checkers.linearizable.sequential import MODELS as SEQUENTIAL
 from harness.checkers.linearizable.sequential import Model
+from harness.checkers.traits import Traits, traits_of
 from harness.history.journal import without_collector
 from harness.history.operation import Operation
 from harness.history.paired import other_ends
@@ -20,6 +21,7 @@ from harness.history.values import frozen, thawed
 if TYPE_CHECKING:
     from harness.check.encoding import EncodedCalls
     from harness.check.request import Question
+    from harness.checkers.linearizable.calls import Column
     from harness.history.columns import Columns
 
 
@@ -35,7 +37,7 @@ class Judge(msgspec.Struct, frozen=True):
     be named; `settings`: arguments that its checker takes; `initial`: the value before the first
     write can be given; `any_initial`: it can be unknown; `nil`: a read of nil may be left out;
     `sequential`: the name of the sequential semantics of a linearizable model (see
-    `linearizable_model`).
+    `linearizable_model`). `traits` say how it judges a run with restores.
     """
 
     convention: str
@@ -47,6 +49,7 @@ class Judge(msgspec.Struct, frozen=True):
     nil: bool = False
     sequential: str = ""
     any_initial: bool = False
+    traits: Traits = Traits(judges_part=True)
 
 
 def linearizable_model(
@@ -77,17 +80,21 @@ def linearizable_model(
         from harness.checkers.linearizable.search import Budget  # noqa: PLC0415 - as above
 
         refused = request.refused if nil else None  # loads the columns, too
-        with request.refusing():
-            return linearizable(
-                columns(request),
-                request.specs,
-                sequential,
-                Budget(steps_max=max(1, int(request.budget_s * STEPS_PER_S))),
-                refused=refused,
-                silent=request.silent if nil else None,
-                initial=request.initial,
-                completed=lambda encoded: completed(request, encoded),
-            )
+
+        def judged(silent: Column | None) -> Verdict:
+            with request.refusing():
+                return linearizable(
+                    columns(request),
+                    request.specs,
+                    sequential,
+                    Budget(steps_max=max(1, int(request.budget_s * STEPS_PER_S))),
+                    refused=refused,
+                    silent=silent,
+                    initial=request.initial,
+                    completed=lambda encoded: completed(request, encoded),
+                )
+
+        return request.with_either_nil(judged) if nil else judged(None)
 
     return Judge(
         convention,
@@ -105,7 +112,7 @@ def across_keys(convention: str, words: str, make: Callable[..., Checker]) -> Ju
     """Return a model whose checker, `make(keyed=...)`, looks at all keys together."""
 
     def ask(request: Question) -> Verdict:
-        return _check(make(keyed=request.keyed), request.operations)
+        return _check(make(keyed=request.keyed), request.operations, request)
 
     return Judge(convention, words, ask)
 
@@ -130,7 +137,7 @@ def each_key(
         checker = make(**request.settings, **excerpt)
 
         def judged(history: Sequence[Operation]) -> Verdict:
-            verdict = _check(checker, history)
+            verdict = _check(checker, history, request)
             return request.idle(verdict) if vacuous else verdict
 
         if not request.keyed:
@@ -150,12 +157,20 @@ def each_key(
         valid = merge_valid([verdict.valid for verdict in verdicts.values()])
         return Verdict(valid=valid, facts=facts, evidence=evidence[:EVIDENCE_MAX])
 
-    return Judge(convention, words, ask, settings=settings, any_initial=any_initial)
+    traits = traits_of(make)
+    return Judge(convention, words, ask, settings=settings, any_initial=any_initial, traits=traits)
 
 
-def _check(checker: Checker, history: Sequence[Operation]) -> Verdict:
+def _check(checker: Checker, history: Sequence[Operation], request: Question) -> Verdict:
     """Return the verdict on a history. Checkers make no reference cycles to collect."""
-    run = Run(nodes=(), history=history, trace=(), options={}, final_state={})
+    run = Run(
+        nodes=(),
+        history=history,
+        trace=(),
+        options={},
+        final_state={},
+        is_cut_off=request.is_cut_off,
+    )
     with without_collector():
         return check_safely(checker, run)
 

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from cluster.trace import Restored, Stopped
+from cluster.trace import Event, Restored, Stopped
 from harness.checkers.checker import Checker, Run, Verdict, check_safely
 from harness.checkers.finding import STIMULUS, Finding
 from harness.checkers.run.synced_writes import Loss, read_back
@@ -14,17 +14,17 @@ from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Tick, Traits, traits_of
 from harness.history.joint import plain_name, workload_of
 from harness.history.operation import NEMESIS
-from harness.history.restored import taken_back
+from harness.history.restored import Window, taken_back
 from harness.history.writes import is_acknowledged_write
 
 RESTORED: Final = "backups restored"
 _SECOND_NS: Final = 1_000_000_000
 
 
-def _restores(run: Run) -> list[Restored]:
+def restores_in(trace: Sequence[Event]) -> list[Restored]:
     """Return one event for each restore; the trace has one for each node."""
-    events = (one for one in rare_events(run.trace) if isinstance(one, Restored))
-    return [*{one.began_ns: one for one in events}.values()]
+    events = (event for event in rare_events(trace) if isinstance(event, Restored))
+    return [*{event.began_ns: event for event in events}.values()]
 
 
 def across_restores(checker: Checker) -> Checker:
@@ -45,30 +45,32 @@ class _AcrossRestores:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
-        last: Restored | None = None
+        restores = restores_in(run.trace)
         doubts: list[dict[str, Any]] = []
-        for restore in _restores(run):
-            if self.traits.judges_part:
-                before = [one for one in run.history if one.time_ns <= restore.began_ns]
-                verdict = self._judged(replace(run, history=before, is_cut_off=True), last)
-                if verdict.valid is False:
-                    return verdict
-                if verdict.valid is not True:
-                    doubts += filter(_is_doubt, verdict.evidence)
-            since_ns = -1 if self.traits.after_restore == "begins anew" else restore.applied_ns
-            history = taken_back(run.history, since_ns, restore.at_ns, self.traits.kept_by_restore)
-            run = replace(run, history=history)
-            last = restore
-        verdict = self._judged(run, last)
+        for number, restore in enumerate(restores if self.traits.judges_part else ()):
+            before = [event for event in run.history if event.time_ns <= restore.began_ns]
+            verdict = self._judged(replace(run, history=before, is_cut_off=True), restores[:number])
+            if verdict.valid is False:
+                return verdict
+            if verdict.valid is not True:
+                doubts += filter(_is_doubt, verdict.evidence)
+        verdict = self._judged(run, restores)
         if doubts and verdict.valid is not False:
             return replace(verdict, valid="unknown", evidence=[*doubts, *verdict.evidence])
         return verdict
 
-    def _judged(self, run: Run, after: Restored | None) -> Verdict:
-        verdict = check_safely(self._checker, run)
-        if after is None or verdict.valid is not False:
+    def _judged(self, run: Run, restores: Sequence[Restored]) -> Verdict:
+        if not restores:
+            return check_safely(self._checker, run)
+        keeps = self.traits.after_restore == "keeps the backup"
+        windows = [Window(event.applied_ns if keeps else -1, event.at_ns) for event in restores]
+        kept = self.traits.kept_by_restore
+        history = taken_back(run.history, windows, kept, asks_later_reads=keeps)
+        verdict = check_safely(self._checker, replace(run, history=history))
+        if verdict.valid is not False:
             return verdict
-        return replace(verdict, evidence=[_after(after, found) for found in verdict.evidence])
+        evidence = [_after(restores[-1], found) for found in verdict.evidence]
+        return replace(verdict, evidence=evidence)
 
 
 def _is_doubt(evidence: dict[str, Any]) -> bool:
@@ -117,7 +119,7 @@ class Restores:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its tick."""
         facts = Counter(restores_proven=0, writes_in_backups=0)
-        for restore, own in _each_with_its_run(_restores(run), run):
+        for restore, own in _each_with_its_run(restores_in(run.trace), run):
             if not restore.applied_ns:
                 facts["restores_of_unknown_data"] += 1
             elif not self._has_lived_on(restore, own):
@@ -137,7 +139,8 @@ class Restores:
 
     def _read_back(self, restore: Restored, run: Run) -> int:
         by_workload = defaultdict(list)
-        for one in taken_back(run.history, restore.applied_ns, restore.at_ns):
+        window = Window(restore.applied_ns, restore.at_ns)
+        for one in taken_back(run.history, [window], asks_later_reads=False):
             counts = self._counts_transfers or plain_name(one.f) != "transfer"
             if counts and one.process != NEMESIS and one.type in ("invoke", "ok"):
                 by_workload[workload_of(one.f)].append(one)

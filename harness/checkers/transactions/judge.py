@@ -10,7 +10,7 @@ history does not determine the version order, a model holds exactly if some orde
 """
 
 from collections import Counter
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
@@ -168,16 +168,14 @@ def judge(
     models: Sequence[str] = (DEFAULT_MODEL,),
     key_order: KeyOrder = "unknown",
     edges_max: int = EDGES_MAX,
-    tolerated: Collection[str] = (),
     *,
     also_forbidden: frozenset[str] = frozenset(),
 ) -> Verdict:
     """Check whether all `models` hold, and no anomaly of `also_forbidden` occurs.
 
     `key_order` is the order that the store claims for each single register (see `rw_register`),
-    `edges_max` the budget of the search for a version order (see `version_search`). Anomalies in
-    `tolerated` are counted in the fact of that name and rule out nothing. Raise `UserMistake` for
-    unknown models.
+    `edges_max` the budget of the search for a version order (see `version_search`). Raise
+    `UserMistake` for unknown models.
     """
     forbidden = forbidden_by(models) | also_forbidden
     writes = Writes(transactions)
@@ -190,11 +188,8 @@ def judge(
         return Verdict(valid="unknown", evidence=[finding(_NAME, "ambiguous-writes", what)])
     endings = _endings(forbidden)
     outcome = find_anomalies(transactions, writes, endings, key_order)
-    anomalies = [anomaly for anomaly in outcome.anomalies if anomaly.name not in tolerated]
+    anomalies = [*outcome.anomalies]
     facts = outcome.facts
-    ignored = Counter(anomaly.name for anomaly in outcome.anomalies if anomaly.name in tolerated)
-    if ignored:
-        facts["tolerated"] = dict(ignored)
     doubts = _reasons_for_unknown(facts, forbidden)
     violated = any(_is_forbidden(anomaly, forbidden) for anomaly in anomalies)
     if not violated and _is_open(transactions, anomalies, forbidden, key_order):

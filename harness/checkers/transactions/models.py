@@ -35,7 +35,12 @@ class Model(msgspec.Struct, frozen=True):
 
 
 MODELS = (
-    Model("read-uncommitted", (), ("G0", "duplicate-elements", "cyclic-versions"), "Adya; Elle"),
+    Model(
+        "read-uncommitted",
+        (),
+        ("G0", "duplicate-elements", "cyclic-versions", "phantom"),
+        "Adya; Elle",
+    ),
     Model("read-committed", ("read-uncommitted",), ("G1a", "G1b", "G1c"), "Adya"),
     Model("monotonic-view", ("read-committed",), ("G-monotonic",), "Adya"),
     Model("monotonic-snapshot-read", ("read-committed",), (), "Adya"),

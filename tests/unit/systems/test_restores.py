@@ -10,16 +10,18 @@ from cluster.trace import Restored, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.checkers.objects.fenced_lock import FencedLock
+from harness.checkers.objects.last_values import LastValues
 from harness.checkers.objects.revisions import Revisions
+from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.restores import Restores, across_restores
 from harness.checkers.traits import Traits
-from harness.history.operation import Operation
+from harness.history.operation import NEMESIS, Operation
 from harness.history.paired import pair
-from harness.history.restored import taken_back
+from harness.history.restored import Window, taken_back
 from reports.finding_context import Context
 from reports.findings import cards
 from workloads.acknowledged import Acknowledged
-from workloads.system_promises import PROMISES
+from workloads.system_promises import PROMISES, isolation, with_further_rules
 
 NODES = ("n1", "n2", "n3")
 APPLIED, KILLED, RESTORED = 100, 200, 300
@@ -91,9 +93,11 @@ def test_a_dequeue_after_the_backup_excuses_no_other_message(later, valid):
 
 def test_a_dequeue_that_found_nothing_has_taken_nothing():
     """With an unknown outcome it would explain any lost element."""
-    events = history((110, "dequeue", None, None), (120, "dequeue", None, 1))
+    events = history((10, "enqueue", 1), (110, "dequeue", None, None), (120, "dequeue", None, 1))
 
-    assert [one.type for one in taken_back(events, APPLIED, RESTORED)[1::2]] == ["fail", "info"]
+    changed = taken_back(events, [Window(APPLIED, RESTORED)])
+
+    assert [event.type for event in changed[1::2]] == ["ok", "fail", "info"]
 
 
 def test_the_story_of_a_later_finding_has_the_restore():
@@ -140,6 +144,100 @@ def test_a_checker_that_gives_up_or_fails_before_a_restore_gives_no_pass(invaria
     assert across_restores(GivesUp()).check(run_of([])).valid == valid
 
 
+def transfer(amount):
+    return {"from": "a", "to": "b", "amount": amount}
+
+
+def balances(amount):
+    return {"a": -amount, "b": amount}
+
+
+def appended(time_ns, element):
+    return (time_ns, "txn", [["append", 1, element]])
+
+
+REGISTER = [(10, "write", ["k", 1]), (110, "write", ["k", 2]), (310, "write", ["k", 3])]
+SET = [(10, "add", 1), (110, "add", 2), (310, "add", 3), (320, "read", None, [1, 3])]
+LISTS = [appended(10, 1), appended(110, 2), appended(310, 3)]
+COUNTER = [(10, "add", 10), (110, "add", 100), (310, "read", None, 10), (320, "add", 1000)]
+BANK = [(10, "transfer", transfer(1)), (110, "transfer", transfer(20))]
+BANK += [(310, "read", None, balances(1)), (320, "transfer", transfer(300))]
+BANK += [(330, "read", None, balances(301))]
+QUEUE = [(10, "enqueue", 1), (110, "enqueue", 2), (310, "enqueue", 3), (320, "dequeue", None, 1)]
+LATE = {
+    "register linearizable": (REGISTER, ("read", ["k", None]), ["k", 3], ["k", 2]),
+    "register durable": (REGISTER, ("read", ["k", None]), ["k", 3], ["k", 2]),
+    "set linearizable": (SET, ("read", None), [1, 3], [1, 2, 3]),
+    "set durable": (SET, ("read", None), [1, 3], [1, 2, 3]),
+    "counter linearizable": (COUNTER, ("read", None), 1010, 1110),
+    "bank durable": (BANK, ("read", None), balances(301), balances(321)),
+    **{
+        f"append {model}": (
+            LISTS,
+            ("txn", [["r", 1, None]]),
+            [["r", 1, [1, 2, 3]]],
+            [["r", 1, [1, 3, 2]]],
+        )
+        for model in ("strict-serializable", "read-committed")
+    },
+}
+"""The calls so far, the last read, a right answer, and one after a replay of the second write."""
+
+
+def judged_after_the_faults(name, calls, *last_calls):
+    workload, promise = name.split()
+    checker = isolation(promise) if workload == "append" else PROMISES[workload][promise]()
+    healed = Operation(time_ns=390, process=NEMESIS, type="info", f=CATCH_UP)
+    events = [*history(*calls), healed, *history(*last_calls)]
+    events = [replace(event, index=index) for index, event in enumerate(events)]
+    return across_restores(with_further_rules(workload, promise, checker)).check(run_of(events))
+
+
+@pytest.mark.parametrize("name", LATE)
+def test_a_write_since_the_backup_takes_effect_before_the_restore_or_never(name):
+    """A store that replays it at a later start puts it over newer ones."""
+    calls, read, right, replayed = LATE[name]
+
+    assert judged_after_the_faults(name, calls, (400, *read, right)).valid is True
+    assert judged_after_the_faults(name, calls, (400, *read, replayed)).valid is False
+
+
+@pytest.mark.parametrize(("order", "valid"), [([2, 3], True), ([3], True), ([3, 2], False)])
+def test_a_message_since_the_backup_is_not_enqueued_again_behind_newer_ones(order, valid):
+    """It may be there in its old place."""
+    last = [(400 + 10 * at, "dequeue", None, item) for at, item in enumerate([*order, None])]
+
+    assert judged_after_the_faults("queue linearizable", QUEUE, *last).valid is valid
+
+
+def test_a_dequeue_that_was_taken_back_removes_no_later_message():
+    """Its own message has come again."""
+    calls = [(10, "enqueue", 1), (110, "dequeue", None, 1), (310, "enqueue", 2)]
+    last = [(400, "dequeue", None, 1), (410, "dequeue", None, None)]
+
+    assert judged_after_the_faults("queue linearizable", calls, *last).valid is False
+
+
+@pytest.mark.parametrize(("value", "valid"), [(3, True), (2, False), (None, False)])
+def test_a_change_that_was_taken_back_does_not_replace_a_later_write(value, valid):
+    """That holds for a delete too."""
+    calls = [*REGISTER[:2], (120, "delete", ["k"]), REGISTER[2]]
+    events = history(*calls, (400, "read-back", ["k", None], ["k", value]))
+
+    assert across_restores(LastValues()).check(run_of(events)).valid is valid
+
+
+def test_a_second_restore_of_the_same_backup_may_bring_back_what_was_overwritten_between():
+    """The write between the two restores is taken back as well."""
+    again = Restored(
+        node="n1", incarnation=2, saved_at="n1", at_ns=360, began_ns=350, applied_ns=APPLIED
+    )
+    events = history(*REGISTER, (400, "read", ["k", None], ["k", 2]))
+    checker = across_restores(PROMISES["register"]["linearizable"]())
+
+    assert checker.check(run_of(events, again)).valid is True
+
+
 def test_a_write_after_the_restore_must_stay():
     """Only the time before it is in doubt."""
     calls = [(10, "add", 1), (310, "add", 2), (320, "read", None, [1])]
@@ -162,7 +260,7 @@ def test_what_was_taken_back_is_still_a_history():
     """No process goes on after an unknown outcome, and all events keep their places."""
     events = history((110, "add", 1), (120, "add", 2), (130, "read", None, [1, 2]), (310, "add", 3))
 
-    changed = taken_back(events, APPLIED, RESTORED)
+    changed = taken_back(events, [Window(APPLIED, RESTORED)])
 
     assert pair(changed) == pair(events)
     assert [one.type for one in changed[1::2]] == ["info", "info", "fail", "ok"]
