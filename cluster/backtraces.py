@@ -7,6 +7,7 @@ It knows the backtraces of Python, Go, Rust, Java, Node and the sanitizers, and 
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
@@ -18,6 +19,21 @@ from cluster.log_record import plain_text, read_record
 TRACEBACK: Final = "Traceback (most recent call last):"
 CAUGHT_AT_TOP: Final = "Caught: "
 """What `cluster.systems.caught_at_top` puts before a traceback that only looks like a crash."""
+UNCAUGHT: Final = (
+    "Exception in thread ",
+    "Exception ignored in thread started by",
+    "Exception in callback ",
+    "Task exception was never retrieved",
+    "Unhandled exception in client_connected_cb",
+    "Fatal error: protocol.",
+    "Unhandled error in Deferred",
+)
+"""How Java, Python, asyncio and Twisted announce an exception that has ended a thread, a task or a
+callback, while the process goes on.
+"""
+_DETAIL: Final = re.compile(r"(?:handle|future|task|protocol|transport): |$")
+"""Such lines may stand between that heading and its traceback."""
+_DIGITS: Final = re.compile(r"\d+")
 _LINE_MAX: Final = 4000
 _MESSAGE_ROWS_MAX: Final = 20
 """How far the frames may be from the first line of their error."""
@@ -75,12 +91,28 @@ class _Report(NamedTuple):
         return _Report(rows, self.error, self.stack + outer.stack, outer.is_from_the_top)
 
 
+def announces_uncaught(line: str) -> bool:
+    """Return whether `line` has one of the headings in `UNCAUGHT`."""
+    return any(heading in line for heading in UNCAUGHT)
+
+
 def crashes_by_row(output: str) -> dict[int, Crash]:
     """Return the crash that each line of a backtrace belongs to, by the number of the line."""
     crashes: dict[int, Crash] = {}
     for report in _reports(_rows(output)):
         crashes |= dict.fromkeys(report.rows, report.crash)
     return crashes
+
+
+def counted_crashes(output: str) -> Counter[Crash]:
+    """Return how often each backtrace stands in `output`. Numbers in its error may differ."""
+    if not any(sign in output for sign in (TRACEBACK, "  at ", "\tat ", "goroutine ")):
+        return Counter()
+    firsts: dict[tuple[str, str], Crash] = {}
+    return Counter(
+        firsts.setdefault((_DIGITS.sub("", crash.error), crash.place), crash)
+        for crash in (report.crash for report in _reports(_rows(output)))
+    )
 
 
 def last_uncaught(output: str) -> tuple[list[str], str]:
@@ -224,7 +256,7 @@ def _python(rows: Sequence[str]) -> list[_Report]:
         statement = next(one.strip() for one in reversed(rows[at:end]) if one.strip(" ^~"))
         error = f"{rows[end]}: {statement}" if rows[end] == "AssertionError" else rows[end]
         above = "\n".join(rows[max(0, at - 2) : at])
-        start = at - 1 if "Exception in thread " in above.rpartition("\n")[2] else at
+        start = _start_of(at, rows)
         report = _Report(range(start, end + 1), error, stack, _is_from_the_top(rows[at:end]))
         # A handler that fails by accident has a bug of its own, whatever it was handling.
         is_passed_on = "During handling of the above" in above and _raises(rows[at:end])
@@ -237,7 +269,7 @@ def _python(rows: Sequence[str]) -> list[_Report]:
             report = report.wrapped_in(reports.pop())
         elif reports and "During handling of the above" in above:
             first = reports[-1].rows.start
-            if "Exception in thread " in rows[first]:  # the accident is what ends that thread
+            if announces_uncaught(rows[first]):  # the accident is what ends that thread
                 report = report._replace(rows=range(first, end + 1))
         # A logger prints a caught error below its own record. But a crash may follow any record.
         heading = rows[report.rows.start - 1] if report.rows.start else ""
@@ -245,6 +277,14 @@ def _python(rows: Sequence[str]) -> list[_Report]:
             report = report._replace(may_be_logged=True)
         reports.append(report)
     return reports
+
+
+def _start_of(traceback: int, rows: Sequence[str]) -> int:
+    """Return the row that announces a traceback as uncaught; else its own."""
+    at = traceback - 1
+    while at > 0 and _DETAIL.match(rows[at]):
+        at -= 1
+    return at if at >= 0 and announces_uncaught(rows[at]) else traceback
 
 
 def _is_from_the_top(traceback: Sequence[str]) -> bool:

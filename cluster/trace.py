@@ -357,11 +357,14 @@ class Backtrace(_Fact, frozen=True, tag="backtrace"):
 
     It belongs to the exit of its process if it `is_fatal`, and else to its next `Logged`. Only
     checkers get it: a stored run has the log, and its findings have both fields.
+
+    One with `repeats` belongs to neither: the node has logged it so often near the end of the run.
     """
 
     error: str
     place: str
     is_fatal: bool
+    repeats: int = 0
 
 
 class Asserted(_Fact, frozen=True, tag="asserted"):

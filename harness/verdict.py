@@ -43,6 +43,7 @@ from harness.checkers.finding_order import finding_kinds, signed_causes
 from harness.checkers.run.circumstances import with_earlier_losses
 from harness.checkers.run.first_answers import FirstAnswers
 from harness.checkers.run.message_crashes import with_message_crashes
+from harness.checkers.run.repeated_errors import with_repeated_error
 from harness.checkers.signature import cause_in
 from harness.checkers.stored_traits import as_stored
 from harness.checkers.traits import DEFAULT_TRAITS, PROMISES, Promise, Traits, traits_of
@@ -121,6 +122,7 @@ def judge(
         if checker.name in verdicts or checker.name in OWN:
             raise FactCollision(f"two checkers are called {checker.name!r}")
         verdict = with_earlier_losses(check_safely(checker, run), run.trace)
+        verdict = with_repeated_error(verdict, traits_of(checker), run.trace)
         verdict = annotate(verdict, traits_of(checker)) if annotate else verdict
         verdicts[checker.name] = with_message_crashes(verdict, run.history)
     if run.options.get("groups", 1) > 1:

@@ -7,8 +7,8 @@ from typing import BinaryIO, Final, NamedTuple, Self
 
 import msgspec
 
+from cluster.backtraces import announces_uncaught
 from cluster.decoding import prepared
-from cluster.systems.log_errors import UNCAUGHT
 from cluster.worlds.log_times import LOG, TIMES, LogTimes
 from cluster.worlds.system.log_search import BLOCK_BYTES, undecorated
 
@@ -91,7 +91,7 @@ class NodeLog:
             for line in dict.fromkeys(lines):
                 # That function shortens lines, and adds the exception to one about a thread.
                 text = line.removeprefix("...").partition("\ufffd")[0]
-                text = text.partition(": ")[0] if UNCAUGHT in text else text
+                text = text.partition(": ")[0] if announces_uncaught(text) else text
                 if (offset := _find(log, text.encode())) < 0:
                     break
                 offsets[line] = log.seek(offset)

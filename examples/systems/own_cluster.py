@@ -79,7 +79,7 @@ class Client:
         if reply.status == "refused":
             raise Fail(f"{reply.code}: {reply.message}")
         if reply.status == "unknown":
-            raise RuntimeError(f"{reply.code}: {reply.message}")
+            raise OSError(f"{reply.code}: {reply.message}")
         return reply.value
 
     async def txn(self, operations: list[list[Any]]) -> list[list[Any]]:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from cluster.requests import MISMATCH, TOKEN_REFUSED
+from cluster.requests import EXPECTED_REFUSAL, MISMATCH, MISSING, TOKEN_REFUSED
 from harness.history.joint import plain_name
 from harness.history.operation import (
     COMPARE,
@@ -49,3 +49,14 @@ def is_unserved_write(event: Operation) -> bool:
         return False
     is_answer = event.error in (MISMATCH, TOKEN_REFUSED)
     return plain_name(event.f) in _ALWAYS_ALLOWED and not is_answer and not only_reads(event)
+
+
+def may_be_unserved_write(event: Operation) -> bool:
+    """Return whether `event` is the failure of anything but a read, and is not known to be an
+    answer. A correct system may refuse the operation of a user for reasons of its own.
+    """
+    if event.type not in ("fail", "info") or event.process == NEMESIS or only_reads(event):
+        return False
+    is_of_lock = plain_name(event.f) in ("acquire", "release") and not is_call(event.value)
+    is_refusal = event.error_code in (EXPECTED_REFUSAL, MISSING)
+    return not (is_of_lock or is_refusal or event.error in (MISMATCH, TOKEN_REFUSED))

@@ -27,10 +27,10 @@ def appended(at_s):
     return call(at_s, "append/txn", [["append", 1, 1]])
 
 
-def refusals(begin_s, end_s, nodes=("n1", "n2")):
+def refusals(begin_s, end_s, nodes=("n1", "n2"), f="write"):
     """Each second, each of the nodes refuses a write."""
     calls = [(at_s, node) for at_s in range(begin_s, end_s) for node in nodes]
-    return [event for at_s, node in calls for event in call(at_s, "write", ["a", 1], "fail", node)]
+    return [event for at_s, node in calls for event in call(at_s, f, ["a", 1], "fail", node)]
 
 
 def compared(at_s, states=(SAME, SAME, SAME), **more):

@@ -32,6 +32,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from cluster.masking.in_force import masked_head
+from cluster.systems.client_errors import BrokenClientProgram
 from cluster.systems.replies import BadReply
 from cluster.systems.system import Fail, Node, Service, System
 from cluster.worlds.assertion_writes import VARIABLE
@@ -170,7 +171,9 @@ class _ClientProgram:
             raise Fail(str(answer["fail"]))
         if "bad_reply" in answer:
             raise BadReply(answer["bad_reply"])
-        raise RuntimeError(str(answer.get("unknown", answer)))
+        if "unknown" in answer:
+            raise OSError(str(answer["unknown"]))
+        raise RuntimeError(str(answer))
 
     def _answer(self) -> dict[str, Any]:
         """Return the next line. Raises ConnectionError if there is none, or no JSON object
@@ -184,14 +187,14 @@ class _ClientProgram:
         if line.lstrip().startswith(b"{") and not line.endswith(b"\n"):
             line += self._process.stdout.readline(_ANSWER_BYTES_MAX)
         if not line:
-            raise ConnectionError(f"{self._name} ended: {self._reason()}")
+            raise BrokenClientProgram(f"{self._name} ended: {self._reason()}")
         try:
             answer = json.loads(line)
         except ValueError:
             answer = None
         if not isinstance(answer, dict):
             shown = masked_head(line, _SHOWN_BYTES).decode(errors="replace").strip()
-            raise ConnectionError(f"{self._name} wrote a line that is no JSON object: {shown}")
+            raise BrokenClientProgram(f"{self._name} wrote a line that is no JSON object: {shown}")
         self._owes = False
         return answer
 

@@ -2,7 +2,8 @@
 
 A return is ``ok``. `Fail`, and an exception while the client is made, are definite failures.
 Everything else is unknown: the client is dropped, and the next call makes a new one, because a late
-reply could be taken for that of another request. A `BadReply` has a code of its own.
+reply could be taken for that of another request. A `BadReply`, a failed assert and an error that
+may come from a garbled reply each have a code of their own.
 """
 
 from __future__ import annotations
@@ -16,7 +17,18 @@ from contextlib import suppress
 from typing import Any
 
 from cluster.masking.in_force import masked
-from cluster.requests import BAD_REPLY, FAILED_ASSERT, MISSING, Reply, Request, ok, refused, unknown
+from cluster.requests import (
+    BAD_REPLY,
+    FAILED_ASSERT,
+    MISSING,
+    UNCAUGHT,
+    Reply,
+    Request,
+    ok,
+    refused,
+    unknown,
+)
+from cluster.systems.client_errors import is_explained
 from cluster.systems.replies import BadReply, check_result
 from cluster.systems.system import Fail, Missing, Node, Service, System
 from cluster.systems.user_code import is_user_code
@@ -107,7 +119,8 @@ class SystemConnection:
                 return unknown(
                     FAILED_ASSERT, _one_line(error) if error.args else masked(f"{place.line}")
                 )
-            return unknown(type(error).__name__, _one_line(error))
+            code = type(error).__name__
+            return unknown(code if is_explained(error) else UNCAUGHT + code, _one_line(error))
 
     def close(self) -> None:
         """Close the client, if it has a method `close` or `aclose`."""

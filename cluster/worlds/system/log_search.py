@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import BinaryIO, NamedTuple
 
-from cluster.backtraces import Crash, crashes_by_row
+from cluster.backtraces import UNCAUGHT, Crash, announces_uncaught, crashes_by_row
 from cluster.masking.in_force import masked
-from cluster.systems.log_errors import LOG_ERRORS, UNCAUGHT
+from cluster.systems.log_errors import LOG_ERRORS
 from cluster.telling_line import announced_error
 
 BLOCK_BYTES = 1 << 20
@@ -29,11 +29,15 @@ _SPELT_COLOUR = re.compile(rb"(?:\\u001[bB]|\\x1[bB]|\\033|#033)\[[0-9;]*m")
 _CONTROLS = bytes([*range(9), *range(11, 32), 127])
 _SPACES = bytes.maketrans(_CONTROLS, b" " * len(_CONTROLS))
 _EXCEPTION = re.compile(r"\b(\w+(?:Error|Exception|\.error)(?::.*)?)$")
-_PYTHON_THREAD = re.compile(
-    rf"({UNCAUGHT}.{{0,200}}:)(?=[ \"'}}]*\n(?:.*\n){{1,100}}?.{{0,200}}?{_EXCEPTION.pattern})",
+_OTHER_CLASS = re.compile(r"(?:\w+\.)*[A-Z][a-z]\w*(?:: .*)?$")
+_JAVA_THREAD = 'Exception in thread "'
+_HEADING = "|".join(map(re.escape, UNCAUGHT))
+_BEFORE_TRACEBACK = re.compile(
+    rf"((?:{_HEADING})(?!\\?\")(?:(?!\w(?:Error|Exception)\b).){{0,400}}?):?"
+    rf"(?=[ \"'}}]*\n(?:.*\n){{1,100}}?.{{0,200}}?{_EXCEPTION.pattern})",
     re.MULTILINE,
 )
-"""Python names the thread that an exception ended before the stack, and the exception after it."""
+"""Python names what an exception has ended before the stack, and the exception after it."""
 
 
 class Match(NamedTuple):
@@ -114,19 +118,20 @@ def undecorated(block: bytes) -> bytes:
 
 
 def _lines(block: bytes) -> list[str]:
-    """Return the lines of `block`; one about a thread of Python also has the exception that ended
-    it.
-    """
+    """Return the lines of `block`; one that announces an uncaught error of Python also has that."""
     text = block.decode(errors="replace")
-    if UNCAUGHT in text:
-        # The first exception below the thread's name may be one that it was only handling.
-        rows = text.split("\n")
+    rows = text.split("\n")
+    if announces_uncaught(text):
+        # With a prefix before each line, a traceback is known only by its last line.
+        joined = _BEFORE_TRACEBACK.sub(r"\1: \2", text).split("\n")
+        # The first exception below the heading may be one that was only being handled.
         for at, crash in crashes_by_row(text).items():
-            is_heading = UNCAUGHT in rows[at] and rows[at].rstrip().endswith(":")
-            if is_heading and (exception := _EXCEPTION.search(crash.error)):
-                rows[at] = f"{rows[at].rstrip()} {exception[0]}"
-        text = _PYTHON_THREAD.sub(r"\1 \2", "\n".join(rows))
-    return [*map(str.strip, text.split("\n"))]
+            is_heading = announces_uncaught(rows[at]) and _JAVA_THREAD not in rows[at]
+            exception = _EXCEPTION.search(crash.error) or _OTHER_CLASS.match(crash.error)
+            if is_heading and exception:
+                joined[at] = f"{rows[at].rstrip().removesuffix(':')}: {exception[0]}"
+        rows = joined
+    return [*map(str.strip, rows)]
 
 
 def _matches(

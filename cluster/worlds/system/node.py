@@ -11,10 +11,11 @@ from typing import BinaryIO
 
 import msgspec
 
-from cluster.backtraces import Crash
+from cluster.backtraces import Crash, counted_crashes
 from cluster.ledger import legible
 from cluster.masking.in_force import masked
 from cluster.systems.compose.deployment import Container
+from cluster.systems.last_words import is_about_outage
 from cluster.systems.services import has_client
 from cluster.systems.system import Node, Service
 from cluster.trace import Asserted, Backtrace, Event, Logged, RoleChanged, Started, Stopped
@@ -26,6 +27,8 @@ from cluster.worlds.system.port_history import PortHistory
 
 MATCHES_MAX = 20
 """Lines that are reported of each part of a log; those that a fault excuses hide no later ones."""
+REPEATS_MIN = 3
+"""A backtrace that stands in a log so often is no accident."""
 FAILED_STARTS_MAX = 3
 DAMAGED_START_NS = 5_000_000_000
 """How long a run waits for a node whose files were damaged."""
@@ -197,6 +200,22 @@ class NodeSlot:
         found = (line for line in lines if re.search(pattern, line[:_SEARCHED_CHARACTERS]))
         return masked(next(found, "")), end
 
+    def repeated_backtraces(self) -> Iterator[Backtrace]:
+        """Yield the most frequent backtrace at the end of the log that tells of no outage."""
+        text, _ = self._log_text(0)
+        for crash, repeats in counted_crashes(text).most_common():
+            if repeats >= REPEATS_MIN and not is_about_outage([crash.error]):
+                yield Backtrace(
+                    at_ns=self.incarnations[-1].ended_ns,
+                    node=self.node.name,
+                    incarnation=len(self.incarnations),
+                    error=masked(crash.error),
+                    place=masked(crash.place),
+                    is_fatal=False,
+                    repeats=repeats,
+                )
+                return
+
     def _log_text(self, since: int) -> tuple[str, int]:
         end = self.log_end()
         if end <= since:
@@ -242,11 +261,12 @@ class NodeSlot:
 def matches(
     slot: NodeSlot, patterns: Sequence[str], open_log: Callable[[], BinaryIO]
 ) -> Iterator[Logged | Backtrace]:
-    """Yield the first lines of a node's log that match one of `patterns`, with
-    their incarnation.
+    """Yield the first lines of a node's log that match one of `patterns`, with their incarnation,
+    and a backtrace that it repeats.
     """
     if not patterns or not slot.incarnations or not slot.host.log.exists():
         return
+    yield from slot.repeated_backtraces()
     ends = [*(one.log_start for one in slot.incarnations[1:]), slot.host.log.stat().st_size]
     with open_log() as log:
         for one, last in zip(slot.incarnations, ends, strict=True):

@@ -60,7 +60,10 @@ def replication_checkers(
         checkers.append(SyncedWrites(nodes, is_built_in=is_database, counts_transfers=is_durable))
     if (is_replicated or system.majority_serves) and len(nodes) > 2:
         timeout_ns = round(system.timeout_s * SECOND_NS)
+        is_promised, is_stated = system.majority_serves, system.recovery_timeout_s is not None
         checkers.append(
-            MajorityServes(nodes, limit_ns, timeout_ns, is_promised=system.majority_serves)
+            MajorityServes(
+                nodes, limit_ns, timeout_ns, is_promised=is_promised, is_stated=is_stated
+            )
         )
     return [*checkers, NotTested(needs)] if is_replicated and needs else checkers

@@ -1,27 +1,33 @@
 """Checks the failures of operations for two things that no fault explains.
 
-To other checkers a failure says nothing. But a client's ``assert`` that fails at a healthy node has
-seen a wrong answer, and a kind of operation that is always refused was not tested. Either may also
-be a mistake of the client, so the verdict is unknown.
+To other checkers a failure says nothing. But a client that fails an ``assert`` at a healthy node,
+or cannot decode its reply, has seen a wrong answer. And a kind of operation that is always refused
+was not tested. Either may also be a mistake of the client, so the verdict is unknown.
 """
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from cluster.requests import FAILED_ASSERT
-from cluster.trace import Fault, Started, Stopped
+from cluster.requests import FAILED_ASSERT, MISSING, UNCAUGHT
+from cluster.trace import LIMIT_LIFTED, Event, Fault, RoleChanged, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import obstructed
 from harness.checkers.run.paired_faults import paired_faults
 from harness.checkers.traits import Traits
 from harness.history.joint import plain_name
 from harness.history.operation import NEMESIS, Operation
+from harness.history.writes import is_acknowledged_write, only_reads
 
 REFUSALS_MAX: Final = 12
 """Contention and bad luck explain fewer refusals without a success."""
 _NOTICED_NS: Final = 200_000_000
 """A client may see that a node has ended before the trace has that."""
+_ELECTION_NS: Final = 3_000_000_000
+"""So long after a leader has stepped down, the trace may name the next."""
+_ADVICE: Final = (
+    "the reply may be corrupt. If this error is expected, let the client raise Fail or an OSError"
+)
 
 
 class ClientDoubts:
@@ -38,9 +44,10 @@ class ClientDoubts:
         ended = [one for one in run.history if one.process != NEMESIS and one.type != "invoke"]
         asserts = sum(one.error_code == FAILED_ASSERT for one in ended)
         facts = {"client_asserts_failed": asserts} if asserts else {}
-        for one in _asserts_without_fault(run) if asserts else ():
-            what = f"{one.f} at {one.node}, with no fault in force: {one.error}"
-            return obstructed(self.name, facts, what)
+        for failure in _doubts_without_fault(run) if any(map(_is_doubt, ended)) else ():
+            what = f"{failure.f} at {failure.node}, with no fault in force: {failure.error}"
+            is_assert = failure.error_code == FAILED_ASSERT
+            return obstructed(self.name, facts, what if is_assert else f"{what}; {_ADVICE}")
         for f, refusals in self._never_granted(ended).items():
             if len(refusals) >= REFUSALS_MAX:
                 what = (
@@ -66,24 +73,73 @@ class ClientDoubts:
         return refusals
 
 
-def _asserts_without_fault(run: Run) -> Iterator[Operation]:
-    """Yield the failed asserts of clients that had got the same done since the last fault.
+def _is_doubt(event: Operation) -> bool:
+    """An operation of many calls may put a code of its own before that of the failed call."""
+    codes = event.error.split(": ", 2)[:-1]
+    return any(code == FAILED_ASSERT or code.startswith(UNCAUGHT) for code in codes)
+
+
+def _doubts_without_fault(run: Run) -> Iterator[Operation]:
+    """Yield the failed asserts and uncaught errors of clients that had got the same done since the
+    last fault.
 
     Before that, the system may still elect a leader, or the connection may be a dead one.
     """
     faults = paired_faults(run.trace)
-    changes_ns = [one.at_ns for one in run.trace if isinstance(one, Fault | Started | Stopped)]
+    changes = [event for event in run.trace if isinstance(event, Fault | Started | Stopped)]
+    elections_ns = [event.at_ns for event in run.trace if isinstance(event, RoleChanged)]
+    for failure, since_ns in _doubts_after_success(run.history):
+        until_ns = failure.time_ns + _NOTICED_NS
+        if any(fault.touches(since_ns, until_ns) for fault in faults):
+            continue
+        if any(since_ns < change.at_ns <= until_ns for change in changes):
+            continue
+        # A library may raise anything for what a server reports in such times.
+        is_unsettled = _is_limited_or_removing(changes, failure.time_ns) or any(
+            since_ns < at_ns <= until_ns + _ELECTION_NS for at_ns in elections_ns
+        )
+        if failure.error_code == FAILED_ASSERT or not is_unsettled:
+            yield failure
+
+
+def _doubts_after_success(history: Sequence[Operation]) -> Iterator[tuple[Operation, int]]:
+    """Yield each with the time since which both its operation and its connection have worked.
+
+    A node that takes writes is ready for reads too, unless it answers none at all.
+    """
+    ever_worked = {(event.node, event.f) for event in history if event.type == "ok"}
+    wrote_ns: dict[str, int] = {}
     invoked_ns: dict[int, int] = {}
     connected_ns: dict[int, int] = {}
     worked_ns: dict[tuple[str, str], int] = {}
-    for one in run.history:
-        if one.type == "invoke":
-            invoked_ns[one.process] = one.time_ns
-        elif one.type == "ok":
-            connected_ns[one.process] = worked_ns[one.node, one.f] = invoked_ns[one.process]
-        elif one.error_code == FAILED_ASSERT and (one.node, one.f) in worked_ns:
-            since_ns = min(worked_ns[one.node, one.f], connected_ns.get(one.process, one.time_ns))
-            until_ns = one.time_ns + _NOTICED_NS
-            is_disturbed = any(fault.touches(since_ns, until_ns) for fault in faults)
-            if not is_disturbed and not any(since_ns < at <= until_ns for at in changes_ns):
-                yield one
+    for event in history:
+        process, kind = event.process, (event.node, event.f)
+        if event.type == "invoke":
+            invoked_ns[process] = event.time_ns
+            connected_ns.setdefault(process, event.time_ns)
+        elif event.type == "ok":
+            connected_ns[process] = worked_ns[kind] = invoked_ns[process]
+            if is_acknowledged_write(event):
+                wrote_ns[event.node] = invoked_ns[process]
+        elif event.error_code not in ("failed", MISSING):  # these leave the client connected
+            connection_ns = connected_ns.pop(process, event.time_ns)
+            if _is_doubt(event):
+                ready_ns = worked_ns.get(kind, -1)
+                if only_reads(event) and kind in ever_worked:
+                    ready_ns = max(ready_ns, wrote_ns.get(event.node, -1))
+                if ready_ns >= 0:
+                    yield event, min(ready_ns, connection_ns)
+
+
+def _is_limited_or_removing(changes: Sequence[Event], time_ns: int) -> bool:
+    """Return whether a node lacks resources at this time, or is being removed: the trace has a
+    removal only once that is done.
+    """
+    faults = [change for change in changes if isinstance(change, Fault)]
+    limits = {
+        fault.node: fault.action
+        for fault in faults
+        if fault.at_ns <= time_ns and fault.action in ("limit", LIMIT_LIFTED)
+    }
+    following = next((fault.action for fault in faults if fault.at_ns > time_ns), "")
+    return "limit" in limits.values() or following == "remove"

@@ -20,18 +20,21 @@ _UNDOES: Final = {
 }
 """An action -> how the names of the faults begin that it ends."""
 _LASTING_MARKS: Final = ("damage", "kill-process")
+_AILING_DISKS: Final = ("disk-slow", "disk-eio", "disk-full", "disk-small")
 
 
 class Span(NamedTuple):
     """An unbroken time in which `nodes` are the healthy majority.
 
-    It `follows_restart` if the start of a node has made it one, while all others are down.
+    It `follows_restart` if the start of a node has made it one, while all others are down. The
+    `ailing` nodes are out only because their disks stall or fail, so they may still take writes.
     """
 
     nodes: tuple[str, ...]
     begin_ns: int
     end_ns: float = inf
     follows_restart: bool = False
+    ailing: tuple[str, ...] = ()
 
 
 def majority_spans(events: Iterable[Event], members: Collection[str]) -> Iterator[Span]:
@@ -39,13 +42,15 @@ def majority_spans(events: Iterable[Event], members: Collection[str]) -> Iterato
     faults, span = _InForce(), Span((), 0)
     for event in events:
         faults.see(event)
-        nodes = faults.healthy_majority(members)
-        if nodes != span.nodes:
+        ailing = faults.ailing()
+        nodes = faults.healthy_majority(members, also_out=ailing)
+        ailing = tuple(node for node in ailing if node not in faults.down)
+        if (nodes, ailing) != (span.nodes, span.ailing):
             if span.nodes:
                 yield span._replace(end_ns=event.at_ns)
             is_needed = isinstance(event, Started) and not is_majority(nodes[1:], members)
             is_alone = {*members} - {*nodes} == faults.down
-            span = Span(nodes, event.at_ns, follows_restart=is_needed and is_alone)
+            span = Span(nodes, event.at_ns, follows_restart=is_needed and is_alone, ailing=ailing)
     if span.nodes:
         yield span
 
@@ -90,9 +95,7 @@ class _InForce:
         self._paused: set[str] = set()
         self._cut: set[str] = set()
         self._others: list[tuple[str, str]] = []
-        """Node and name of each fault with which Raft promises no progress: a leader with a slow
-        disk still sends heartbeats.
-        """
+        """Node and name of each other fault."""
 
     def names(self) -> set[object]:
         return {*self.down, *self._paused, *self._cut, *self._others}
@@ -102,6 +105,13 @@ class _InForce:
         marked = {node for node, name in self._others if name in _LASTING_MARKS}
         self._undo("", (*_LASTING_MARKS, "hold", "disk-keep"))
         return marked
+
+    def ailing(self) -> tuple[str, ...]:
+        """Return the nodes whose disks stall or fail. Beside a partition there are none: such a
+        node still talks, so it matters who hears it.
+        """
+        nodes = {node for node, name in self._others if name in _AILING_DISKS}
+        return () if self._cut else tuple(sorted(nodes))
 
     def touches(self, node: str) -> bool:
         cut = {end for link in self._cut for end in link.split(">")}
@@ -141,10 +151,17 @@ class _InForce:
             if node not in ("", at) or not name.startswith(names)
         ]
 
-    def healthy_majority(self, members: Collection[str]) -> tuple[str, ...]:
-        """Return its nodes; nothing if there is none, or if all members are healthy."""
-        out = self.down | self._paused
-        if self._others or not out <= {*members}:
+    def healthy_majority(
+        self, members: Collection[str], also_out: Collection[str] = ()
+    ) -> tuple[str, ...]:
+        """Return its nodes; nothing if there is none, or if all members are healthy. The nodes
+        that are `also_out` may have ailing disks.
+        """
+        out = {*self.down, *self._paused, *also_out}
+        has_other_faults = any(
+            node not in also_out or name not in _AILING_DISKS for node, name in self._others
+        )
+        if has_other_faults or not out <= {*members}:
             return ()
         running = [node for node in members if node not in out]
         for node in running:

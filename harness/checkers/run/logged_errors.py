@@ -78,7 +78,7 @@ def logged_words(event: Logged) -> str:
 def _with_crashes(trace: Sequence[Event]) -> Iterator[tuple[Logged, Crash | None]]:
     waiting: dict[_Process, Crash] = {}
     for one in trace:
-        if isinstance(one, Backtrace) and not one.is_fatal:
+        if isinstance(one, Backtrace) and not (one.is_fatal or one.repeats):
             waiting[one.node, one.incarnation] = Crash(one.error, one.place)
         elif isinstance(one, Logged):
             yield one, waiting.pop((one.node, one.incarnation), None)

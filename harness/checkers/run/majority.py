@@ -4,18 +4,23 @@ A cluster that takes none although all its nodes are healthy is a matter for ``a
 """
 
 from bisect import bisect_left
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from math import inf
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
+from harness.checkers.evidence import concluded, finding, obstructed
 from harness.checkers.run.healthy_majority import Span, majority_spans
 from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Tick, Traits
 from harness.history.operation import Operation
-from harness.history.writes import is_acknowledged_write, is_unserved_write, may_have_written
+from harness.history.writes import (
+    is_acknowledged_write,
+    is_unserved_write,
+    may_be_unserved_write,
+    may_have_written,
+)
 
 _SERVED: Final = "a majority served"
 _SECOND_NS: Final = 1_000_000_000
@@ -23,13 +28,14 @@ _REMARKABLE_NS: Final = 10 * _SECOND_NS
 """Without the promise a pass reports an outage of this length, which few elections have."""
 _IDLE_NS: Final = 20 * _SECOND_NS
 """A load that has tried no write for so long has stopped offering them."""
-_DOUBTS: Final = ("{outages_of_majorities:*}",)
-_PROMISED: Final = Tick(
-    _SERVED,
-    "{restarts_without_minority:restart} with a minority down",
-    doubts=(*_DOUBTS, "after {restarts_without_a_write:restart}, no write succeeded in time"),
+_PROMISED: Final = Tick(_SERVED, "{restarts_without_minority:restart} with a minority down")
+_NOT_PROMISED: Final = Tick(
+    _SERVED, "{outages_of_majorities}", is_optional=True, doubts=("{outages_of_majorities:*}",)
 )
-_NOT_PROMISED: Final = Tick(_SERVED, "{outages_of_majorities}", is_optional=True, doubts=_DOUBTS)
+_STATE_THE_LIMIT: Final = "set recovery_timeout_s to the time that this may take"
+_OWN_OPERATIONS: Final = (
+    "if the system is right to refuse these operations, add one that it must take"
+)
 
 
 class _Outage(NamedTuple):
@@ -52,14 +58,22 @@ class _Outage(NamedTuple):
 
 
 class MajorityServes:
-    """`limit_ns` is the recovery timeout, and `timeout_ns` that of a client."""
+    """`limit_ns` is the recovery timeout, and `timeout_ns` that of a client. A limit that
+    `is_stated` by the system holds as it is; a slow machine may need more than the default.
+    """
 
     name = "majority"
 
     def __init__(
-        self, nodes: Collection[str], limit_ns: int, timeout_ns: int, *, is_promised: bool
+        self,
+        nodes: Collection[str],
+        limit_ns: int,
+        timeout_ns: int,
+        *,
+        is_promised: bool,
+        is_stated: bool = False,
     ) -> None:
-        self._nodes, self._is_promised = nodes, is_promised
+        self._nodes, self._is_promised, self._is_stated = nodes, is_promised, is_stated
         self._limit_ns = limit_ns if is_promised else min(limit_ns, _REMARKABLE_NS)
         self._call_ns = 2 * timeout_ns + _SECOND_NS
         """A client connects and asks within this time, unless the nemesis holds its write."""
@@ -70,30 +84,32 @@ class MajorityServes:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its tick."""
+        spans = [*majority_spans(rare_events(run.trace), self._nodes)]
         outages: list[_Outage] = []
-        restarts = in_vain = 0
-        for span in majority_spans(rare_events(run.trace), self._nodes):
-            writes = [*_writes_in(span, run.history)]
-            restarts += span.follows_restart and any(one.type == "ok" for _, one in writes)
-            outages += (found := [*self._outages(span, writes)])
-            in_vain += not found and self._is_restart_in_vain(span, run.history)
+        restarts = 0
+        for span in spans:
+            writes = [*_writes_in(span, run.history, _is_write)]
+            restarts += span.follows_restart and any(write.type == "ok" for _, write in writes)
+            outages += self._outages(span, writes)
         facts: dict[str, Any] = {"restarts_without_minority": restarts}
-        if in_vain:
-            facts["restarts_without_a_write"] = in_vain
-        if outages:
-            longest = max(outages, key=attrgetter("duration_ns"))
+        longest = max(outages, key=attrgetter("duration_ns"), default=None)
+        if longest:
             facts["outages_of_majorities"] = {longest.words: len(outages)}
-        # A slow machine gets more time than the limit, so an outage that ends is only reported.
-        lasting = [one for one in outages if self._is_promised and not one.has_ended]
-        evidence = [
-            self._finding(one) for one in lasting if one.span.end_ns < inf or not run.is_cut_off
-        ]
-        return concluded(self.name, facts, evidence, idle="")
+        if not self._is_promised:
+            return Verdict(valid=True, facts=facts)
+        if proven := [outage for outage in outages if self._is_proven(outage, run)]:
+            return concluded(self.name, facts, [*map(self._finding, proven)], idle="")
+        if longest:
+            return obstructed(self.name, facts, f"{longest.words}; {_STATE_THE_LIMIT}")
+        for span in spans:
+            for outage in self._outages(span, [*_writes_in(span, run.history, _may_be_write)]):
+                what = f"{outage.words}; {_OWN_OPERATIONS}. The last error: {outage.error}"
+                return obstructed(self.name, facts, what)
+        return Verdict(valid=True, facts=facts)
 
-    def _is_restart_in_vain(self, span: Span, history: Sequence[Operation]) -> bool:
-        """A user's own operations prove no outage, but the tick must not hide their failures."""
-        is_long = span.follows_restart and span.begin_ns + self._limit_ns <= span.end_ns < inf
-        return is_long and not any(map(may_have_written, _events_in(span, history)))
+    def _is_proven(self, outage: _Outage, run: Run) -> bool:
+        may_yet_end = run.is_cut_off and outage.span.end_ns == inf
+        return self._is_stated or not (outage.has_ended or may_yet_end)
 
     def _outages(self, span: Span, writes: Sequence[tuple[int, Operation]]) -> Iterator[_Outage]:
         failed: list[Operation] = []
@@ -137,13 +153,26 @@ def _events_in(span: Span, history: Sequence[Operation]) -> Sequence[Operation]:
     return history[first:end]
 
 
-def _writes_in(span: Span, history: Sequence[Operation]) -> Iterator[tuple[int, Operation]]:
-    """Yield when each write of a span began, and its completion at a node of the majority."""
+def _is_write(event: Operation) -> bool:
+    return is_acknowledged_write(event) or is_unserved_write(event)
+
+
+def _may_be_write(event: Operation) -> bool:
+    return may_have_written(event) or may_be_unserved_write(event)
+
+
+def _writes_in(
+    span: Span, history: Sequence[Operation], is_write: Callable[[Operation], bool]
+) -> Iterator[tuple[int, Operation]]:
+    """Yield when each write of a span began, and its completion at a node of the majority. A
+    success counts at an ailing node too: that may still lead, while followers refuse clients.
+    """
     invoked_ns: dict[int, int] = {}
     for event in _events_in(span, history):
         if event.type == "invoke":
             invoked_ns[event.process] = event.time_ns
-        elif event.process in invoked_ns and event.node in span.nodes:
+        elif event.process in invoked_ns:
             began_ns = invoked_ns.pop(event.process)
-            if is_acknowledged_write(event) or is_unserved_write(event):
+            counts = event.node in span.nodes or (event.node in span.ailing and event.type == "ok")
+            if counts and is_write(event):
                 yield began_ns, event

@@ -45,8 +45,8 @@ _SHOWN = 100
 """How many characters of a value are shown, around the first that differs."""
 _SECOND_NS = 1_000_000_000
 _OTHER_ORDER = (
-    "in another order, in {comparisons_in_other_order} of {comparisons:comparison}; "
-    "sort the list, or return it inside a table if order counts"
+    "the nodes hold the same elements in another order: let local_state sort its list, or return "
+    "it inside a table if the order counts"
 )
 _CHANGING_STATE = ("comparisons_without_change", "a local_state that changes with the writes")
 _NEVER_EQUAL = (
@@ -140,7 +140,6 @@ class NodeAgreement:
                 "{comparisons:comparison}",
                 caveat="{comparisons_after_a_write} after a write",
                 needs=(_CHANGING_STATE,),
-                doubts=(_OTHER_ORDER,),
             ),
             Tick(
                 REPLAYS,
@@ -173,6 +172,8 @@ class NodeAgreement:
                 return Verdict(valid=False, facts=facts, evidence=[found])
         if any(one.found.get(NEVER_AT_REST) for one in made):
             return obstructed(self.name, facts, _NEVER_EQUAL)
+        if facts["comparisons_in_other_order"]:
+            return obstructed(self.name, facts, _OTHER_ORDER)
         last = next((one for one in reversed(run.history) if one.f == COMPARE), None)
         if last and last.type != "ok" and not run.is_cut_off:
             return untested(self.name, facts, f"the nodes were not compared: {last.error}")

@@ -13,7 +13,7 @@ from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK, WIPED_DISK
 from cluster.trace import Fault, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.disk_faults import DISK_HEALED
-from harness.checkers.evidence import concluded, finding
+from harness.checkers.evidence import concluded, finding, obstructed
 from harness.checkers.trace_views import rare_events
 from harness.checkers.traits import Tick, Traits
 from harness.history.writes import may_have_written
@@ -82,7 +82,7 @@ class _Start(NamedTuple):
 
 
 def _ticks(disk: Disk, demand: str) -> tuple[Tick, ...]:
-    starts, writes, endings = map(disk.fact, ("starts", "writes", "endings"))
+    starts, endings = disk.fact("starts"), disk.fact("endings")
     if demand == MUST_CATCH_UP:
         article = "an" if disk is OLD else "a"
         words = f"nodes came back from {article} {disk.adjective} disk"
@@ -90,10 +90,7 @@ def _ticks(disk: Disk, demand: str) -> tuple[Tick, ...]:
     halted = Tick(
         f"{disk.fault}s halted the node",
         f"{{{disk.fault}s_refused}} of {{{starts}}}",
-        doubts=(
-            f"only after it had acknowledged {{{writes}:write}} on its {disk.adjective} disk",
-            f'it ended with "{{{endings}:*}}"; set {disk.message} if that is right',
-        ),
+        doubts=(f'it ended with "{{{endings}:*}}"; set {disk.message} if that is right',),
     )
     return (halted,) if demand else _WITHOUT_A_DEMAND
 
@@ -128,8 +125,12 @@ class Rollbacks:
             facts[disk.fact("endings")] = dict(Counter(endings))
         if self._demand != MUST_REFUSE:
             return Verdict(valid=True, facts=facts)
-        facts[disk.fact("writes")] = sum(_writes_after(one, run) for one in starts)
+        writes = {start.started: _writes_after(start, run) for start in starts}
+        facts[disk.fact("writes")] = sum(writes.values())
         evidence = [found for one in starts if (found := self._finding(one))]
+        if any(writes.values()) and not evidence:
+            started = max(writes, key=writes.__getitem__)
+            return obstructed(self.name, facts, self._served(started.node, writes[started]))
         idle = [
             f"{one.started.node} ran on its {disk.adjective} disk for less than the recovery "
             f"timeout, so it might still have refused; use the step {disk.step}, which waits"
@@ -137,6 +138,14 @@ class Rollbacks:
             if not one.ending
         ]
         return concluded(self.name, facts, evidence, idle="".join(idle[:1]))
+
+    def _served(self, node: str, writes: int) -> str:
+        """Clients cannot see whether a node has used its disk, or has only passed a write on."""
+        return (
+            f"{node} must refuse {self._disk.in_full}, but first acknowledged {writes:,} "
+            f"{'write' if writes == 1 else 'writes'} on it; let it serve no client until it has "
+            "checked its disk"
+        )
 
     def _finding(self, start: _Start) -> dict[str, Any] | None:
         node, ending, rule = start.started.node, start.ending, self._disk.rule

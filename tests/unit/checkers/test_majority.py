@@ -15,6 +15,12 @@ TRACES = {
         [fault(0, "disk-slow", "n1"), fault(1, "disk-heal", "n1"), stop(1)],
         False,
     ),
+    "its disk stalls": ([fault(1, "disk-slow")], False),
+    "its disk is full": ([fault(1, "disk-full")], False),
+    "its disk stalls, and it hears nobody": (
+        [fault(1, "disk-slow"), fault(1, "cut", "n1>n3 n2>n3")],
+        True,
+    ),
     "it is heard but does not hear": ([fault(1, "cut", "n1>n3 n2>n3")], True),
     "the others are apart": ([stop(1), fault(1, "cut", "n1>n2 n2>n1")], True),
     "two are down": ([stop(1), stop(1, "n2")], True),
@@ -52,10 +58,26 @@ def test_an_outage_counts_only_while_each_node_is_offered_writes(history):
     assert CHECKER.check(run_of(history, [stop(1)])).valid is True
 
 
-def test_an_outage_that_ends_after_held_writes_is_only_reported():
-    """A slow machine may need longer than the limit."""
+@pytest.mark.parametrize(("is_stated", "valid"), [(True, False), (False, "unknown")])
+def test_an_outage_that_ends_after_the_limit_is_no_pass(is_stated, valid):
+    """A slow machine may need longer than a limit that the system has not stated."""
+    checker = MajorityServes(NODES, 30 * SECOND, 2 * SECOND, is_promised=True, is_stated=is_stated)
     held = call(40, "write", ["a", 1], "fail", takes_s=9)
 
-    verdict = CHECKER.check(run_of([*refusals(2, 40), *held, *call(50, "add", 1)], [stop(1)]))
+    verdict = checker.check(run_of([*refusals(2, 40), *held, *call(50, "add", 1)], [stop(1)]))
 
-    assert (verdict.valid, len(verdict.facts["outages_of_majorities"])) == (True, 1)
+    assert (verdict.valid, len(verdict.facts["outages_of_majorities"])) == (valid, 1)
+
+
+def test_a_leader_with_a_slow_disk_may_be_the_only_node_that_takes_writes():
+    """Its followers refuse all clients."""
+    served = call(20, "write", ["a", 1], node="n3")
+    history = [*refusals(2, 20), *served, *refusals(20, 40)]
+
+    assert CHECKER.check(run_of(history, [fault(1, "disk-slow")])).valid is True
+
+
+@pytest.mark.parametrize(("f", "valid"), [("put", "unknown"), ("acquire", True), ("get", True)])
+def test_failures_of_a_users_operations_leave_the_promise_open(f, valid):
+    """A lock may be held for long, and reads are not what a majority has promised."""
+    assert CHECKER.check(run_of(refusals(2, 40, f=f), [stop(1)])).valid == valid

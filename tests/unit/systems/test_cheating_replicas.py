@@ -57,7 +57,7 @@ def majority(history, *later, is_promised=True, restarts=True):
 
 TABLE = {
     "has equal replicas": (replicas(*ORDERS[:2]), "✓ replicas agreed"),
-    "applies in another order": (replicas(*ORDERS), "? replicas agreed: in another order"),
+    "applies in another order": (replicas(*ORDERS), "! the nodes hold the same elements in"),
     "does so where order counts": (replicas(*({"log": one} for one in ORDERS)), "✗ n3 differs"),
     "keeps null for a deleted key": (replicas({"b": 1}, {"b": 1, "a": None}), "✗ the nodes differ"),
     "replays once": (replay(appended(1), without_install=["n3"]), "✓ replays changed nothing"),
@@ -79,7 +79,7 @@ TABLE = {
     ),
     "serves for 27 s, and then refuses": (
         rollback("stale", "stale epoch", history=wrote(9, node="n3")),
-        "? rollbacks halted the node: only after it had acknowledged 1 write",
+        "! n3 must refuse an older copy of its disk, but first acknowledged 1 write",
     ),
     "syncs": (power_loss(*wrote(1), *call(3, "read", ["a", 1])), "✓ synced writes survived: 1 "),
     "loses all, which is overwritten before a read": (
@@ -93,13 +93,13 @@ TABLE = {
         "✗ after a restart no write succeeded",
     ),
     "waits only the second time, under a user's load": (
-        majority([*wrote(4), *call(9, "put", 1, "fail")], stop(5, "n2"), start(6, "n2"), start(50)),
-        "? a majority served: after 1 restart, no write",
+        majority([*wrote(4), *refusals(9, 45, f="put")], stop(5, "n2"), start(6, "n2"), start(50)),
+        "! no write succeeded for 35 s",
     ),
     "would, but never restarts": (majority(wrote(4), restarts=False), "– a majority served"),
     "gives that wait up too late": (
         majority([*refusals(4, 40), *wrote(40)]),
-        "? a majority served: no write succeeded for 35 s",
+        "! no write succeeded for 35 s",
     ),
     "waits, and promises nothing": (
         majority(refusals(4, 20), is_promised=False),
@@ -110,7 +110,7 @@ TABLE = {
 
 @pytest.mark.parametrize("store", TABLE)
 def test_only_a_run_that_could_have_shown_the_cheat_gets_a_tick(store):
-    """The facts are summed as in a search."""
+    """The facts are summed as in a search. "!" is the reason of an unknown verdict."""
     (checker, run), expected = TABLE[store]
     verdict, facts = checker.check(run), {}
     sum_facts(facts, verdict.facts)
@@ -119,5 +119,7 @@ def test_only_a_run_that_could_have_shown_the_cheat_gets_a_tick(store):
     found = guarantees([{"valid": verdict.valid, "facts": facts, "checkers": checkers}])
 
     lines = [f"{line.mark} {line.words}: {line.evidence}" for line in found]
-    lines += [f"✗ {one['what']}" for one in verdict.evidence]
+    mark = "✗" if verdict.valid is False else "!"
+    lines += [f"{mark} {one['what']}" for one in verdict.evidence]
+    assert verdict.valid != "unknown" or verdict.evidence[0]["blocks_pass"]
     assert any(line.startswith(expected) for line in lines), lines

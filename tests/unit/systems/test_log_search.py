@@ -16,6 +16,10 @@ PYTHON_THREAD = (
     "line 3, in merge\n    run()\n"
 )
 
+TRACEBACK = PYTHON_THREAD.partition("\n")[2]
+CALLBACK = f"Exception in callback tick() at /db.py:3\nhandle: <Handle tick()>\n{TRACEBACK}"
+TASK = f"ERROR:asyncio:Task exception was never retrieved\nfuture: <Task finished>\n{TRACEBACK}"
+
 ERRORS = [
     "panic: runtime error: index out of range [3] with length 3",
     "fatal error: concurrent map writes",
@@ -39,7 +43,10 @@ ERRORS = [
     "AssertionError: the log has a gap",
     PYTHON_THREAD + "KeyError: 7",
     "Fatal Python error: Aborted",
-    "found data corruption in segment 4",
+    CALLBACK + "KeyError: 'request_id'",
+    TASK + "ZeroDivisionError: division by zero",
+    'assertion "size > 0" failed: file "page.c", line 7',
+    "run.sh: line 3:    17 Segmentation fault      (core dumped) ./db",
 ]
 
 HARMLESS = [
@@ -61,6 +68,18 @@ HARMLESS = [
     "Health Check failed: connection refused",
     "runtime/panic.go:770 is in the binary; PANIC_ON_ERROR=0",
     "scrub finished: no data corruption",
+    "INFO recovered; a torn last record is expected, and is not data corruption",
+    "INFO a torn record is no reason to panic: it is cut off",
+    "WARN assertion of leadership failed, stepping down",
+    "self-test done, no assertion failed and no panic occurred",
+    "INFO segmentation fault handler installed",
+    "log_min_messages = PANIC",
+    "jobs are retried on AssertionError",
+    "the last run panicked at startup, so the cache is rebuilt",
+    "terminate called by the operator",
+    TASK + "ConnectionResetError: [Errno 104] Connection reset by peer",
+    CALLBACK + "asyncio.exceptions.CancelledError",
+    CALLBACK,
 ]
 
 DECORATIONS: dict[str, Callable[[str], str]] = {
@@ -91,6 +110,28 @@ def test_panics_and_failed_assertions_count_however_they_are_decorated(decoratio
     assert [text for text in HARMLESS if counts(text)] == []
 
 
+@pytest.mark.parametrize("heading", [PYTHON_THREAD, CALLBACK, TASK])
+@pytest.mark.parametrize(
+    ("error", "counts"),
+    [
+        ("KeyError: 7", True),
+        ("queue.Empty", True),
+        ("bank.Overdrawn: account 7", True),
+        ("http.client.RemoteDisconnected: no response", False),
+        ("KeyboardInterrupt", False),
+    ],
+)
+def test_an_uncaught_error_is_quoted_with_its_place(heading: str, error: str, counts: bool) -> None:
+    """Its class may have any name."""
+    log = f"{heading}{error}\nbye\n".encode()
+
+    matches = [*find_matches(io.BytesIO(log), len(log), System.log_errors)]
+
+    assert [(match.line.endswith(error), match.crash.error) for match in matches] == counts * [
+        (True, error)
+    ]
+
+
 def test_patterns_of_a_user_see_single_lines_with_and_without_colours() -> None:
     """Each has its own flags."""
     log = b"\x1b[31mfatal\x1b[0m one\r\nnot fatal\n\x1b[35mtwo\n"
@@ -101,7 +142,7 @@ def test_patterns_of_a_user_see_single_lines_with_and_without_colours() -> None:
 @pytest.mark.parametrize("filler", [b"x", b"\n"])
 def test_an_error_is_found_across_the_end_of_a_block(filler: bytes) -> None:
     """Of a long line the finding shows the part that matches."""
-    [line] = found(filler * (BLOCK_BYTES - 4) + b" panic: torn page")
+    [line] = found(filler * (BLOCK_BYTES - 4) + b": panic: torn page")
 
     assert line.endswith("panic: torn page")
     assert len(line) < 100
