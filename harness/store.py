@@ -43,6 +43,7 @@ SAME_START_MAX = 1_000
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+-]*\Z")
 _LATEST = "latest"
+_LINK_TO_A_RUN = re.compile(r"[^/]+/\d{8}T\d{6}[^/]*")
 _NAME_MAX = 100
 _GIVEN_NAME_MAX = 226
 """The temporary link to a run has this name and the start time in one file name of 255 bytes."""
@@ -293,8 +294,23 @@ class Store:
             return path
         raise UserMistake(f"{parent} already holds {SAME_START_MAX} runs started at {start_time}")
 
+    def require_own_latest(self) -> None:
+        """Raise UserMistake if ``latest`` is the user's: a project may have a folder ``store``."""
+        link = self.root / _LATEST
+        if link.is_symlink():
+            is_own = bool(_LINK_TO_A_RUN.fullmatch(str(link.readlink())))
+            is_own = is_own or not link.exists() or (link / "scenario.toml").exists()
+        else:
+            is_own = not link.exists()
+        if not is_own:
+            raise UserMistake(
+                f"cannot store a run in {self.root}: {link} is not Reprise's link to its newest "
+                "run; move it away, or give another --store"
+            )
+
     def point_latest_at(self, path: Path) -> None:
         """Let ``latest`` lead to the run in `path`."""
+        self.require_own_latest()
         # Named after the run, so that two harnesses never use the same temporary link.
         temporary = self.root / f".{_LATEST}-{path.parent.name}-{path.name}"
         try:

@@ -18,6 +18,7 @@ import msgspec
 from cluster.decoding import prepared
 from harness.checkers.checker import verdict_word
 from harness.checkers.finding_order import finding_kinds, summary
+from harness.errors import UserMistake
 from harness.fault_names import fault_name
 from harness.records.job import JOB_PAGE, Job, JobPart, stored_job
 from harness.records.night_evidence import Commit
@@ -28,6 +29,9 @@ from reports.verdicts import planted_bug
 from reports.wording import counted, options_phrase, start_phrase, time_phrase
 
 _FAULTS_MAX = 3
+
+_END_OF_TITLE = " \N{EN DASH} Reprise</title>".encode()
+"""Each page of every release has this."""
 
 
 class IndexRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -161,8 +165,10 @@ def render_index(rows: Iterable[IndexRow], title: str) -> str:
 
 
 def write_index(store: Store) -> str:
-    """Write the index into `store` and return its path."""
+    """Write the index into `store`; return its path. Raise UserMistake if another page is there."""
     path = store.root / "index.html"
+    if path.is_symlink() or (path.exists() and _END_OF_TITLE not in path.read_bytes()):
+        raise UserMistake(f"{path} is no page of Reprise; move it away, or use `serve`")
     path.write_text(render_index(index_rows(store), store.root.name), encoding="utf-8")
     return str(path)
 

@@ -71,7 +71,8 @@ class MariaDBGalera(MariaDB):
             "wsrep-on": "ON",
             "wsrep-provider": "/usr/lib/galera/libgalera_smm.so",
             "wsrep-provider-options": "gcache.size=8M;evs.keepalive_period=PT0.5S;"
-            "evs.suspect_timeout=PT2S;evs.inactive_timeout=PT5S",
+            "evs.suspect_timeout=PT2S;evs.inactive_timeout=PT5S;"
+            f"gmcast.listen_addr=tcp://{node.address}:4567",
             "wsrep-cluster-address": f"gcomm://{addresses}",
             "wsrep-node-address": node.address,
             "wsrep-node-name": node.name,

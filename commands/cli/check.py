@@ -8,7 +8,7 @@ import shlex
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import cache
 from itertools import count
 from pathlib import Path
@@ -295,14 +295,14 @@ def _write_report(
         folder = _report_folder(path, values, files)
         if folder is None:
             return None
-        return write_check_report(checked, folder, f"{CALLED} {shlex.join(sys.argv[1:])}")
+        called = f"{CALLED} {shlex.join(sys.argv[1:])}"
+        return write_check_report(checked, folder, called, is_new=values["out"] is None)
+    except UserMistake as mistake:
+        place, reason = folder, str(mistake)
     except OSError as error:
-        place, reason = folder or values["store"], error.strerror or error
+        place, reason = folder or values["store"], error.strerror or str(error)
     except MemoryError:
         place, reason = folder, "not enough memory"
-    if folder is not None:
-        with suppress(OSError):  # half a page would look like a whole one
-            (folder / "report.html").unlink()
     click.echo(f"reprise: warning: no report was written to {place}: {reason}", err=True)
     return None
 

@@ -23,6 +23,7 @@ import numpy as np
 
 from commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted
 from commands.cli.headline import headline
+from commands.cli.own_files import is_own, note_as_own, require_replaceable
 from commands.cli.parameter_types import unknown_name
 from commands.cli.restored_run import ask_across, restores_beside
 from harness.check.models import CONVENTIONS, JUDGES, Judge
@@ -39,11 +40,14 @@ from harness.history.shown import printable, short_lines, shortened
 from harness.history.text import in_words
 from harness.history.values import Keyword, plain
 from harness.run_result import CheckResult
+from harness.store import write_atomically
 
 if TYPE_CHECKING:
     from reports.check_page import FindingOperations
     from reports.svg import Bar
 
+
+_PAGE: Final = "report.html"
 
 FINDINGS_SHOWN: Final = 5
 NAMES_SHOWN: Final = 4
@@ -263,23 +267,32 @@ def _describe_fact(fact: str, value: Any) -> str:
     return f"{value:>8,}  {label}" if type(value) is int else f"{label}: {value}"
 
 
-def write_check_report(checked: CheckedFile, folder: Path, command: str) -> Path:
+def write_check_report(checked: CheckedFile, folder: Path, command: str, *, is_new: bool) -> Path:
     """Write ``report.html``, ``results.json`` and a picture of each cycle into `folder`; return the
-    HTML file.
+    HTML file. Raise UserMistake if a file of the user is in the way. No later check writes into a
+    folder that `is_new`.
     """
+    files = {folder / name: content for name, content in _report_files(checked, command).items()}
+    require_replaceable(files)
+    for old_picture in filter(is_own, folder.glob("*/[0-9]*.svg")):
+        old_picture.unlink()
+    for file, content in files.items():
+        file.parent.mkdir(parents=True, exist_ok=True)
+        write_atomically(file, content)
+        if not is_new:
+            note_as_own(file)
+    return folder / _PAGE
+
+
+def _report_files(checked: CheckedFile, command: str) -> dict[str, bytes]:
+    """Return the files of a report by their names. The page comes last, as it needs the others."""
     from reports.check_page import FINDINGS_MAX, render_check
     from reports.svg import cycle
 
     results = checked.results
-    folder.mkdir(parents=True, exist_ok=True)
-    for old in folder.glob("*/[0-9]*.svg"):
-        old.unlink()
     evidence = results.evidence[:FINDINGS_MAX]
-    shown = [_operations_of(finding, checked.columns) for finding in evidence]
-    page = folder / "report.html"
-    page.write_text(render_check(results, shown, command), encoding="utf-8")
     encoded = msgspec.json.encode(results, enc_hook=plain)
-    (folder / "results.json").write_bytes(msgspec.json.format(encoded, indent=2) + b"\n")
+    files = {"results.json": msgspec.json.format(encoded, indent=2) + b"\n"}
     counts: dict[str, int] = {}
     for finding in evidence:
         operations = [
@@ -291,12 +304,12 @@ def write_check_report(checked: CheckedFile, folder: Path, command: str) -> Path
         if picture:
             name = str(finding.get("invariant", "cycle"))
             number = counts[name] = counts.get(name, -1) + 1
-            (folder / name).mkdir(exist_ok=True)
             standalone = picture.replace(
                 "<svg ", '<svg xmlns="http://www.w3.org/2000/svg" fill="#fff" ', 1
             )
-            (folder / name / f"{number}.svg").write_text(printable(standalone), encoding="utf-8")
-    return page
+            files[f"{name}/{number}.svg"] = printable(standalone).encode()
+    shown = [_operations_of(finding, checked.columns) for finding in evidence]
+    return files | {_PAGE: render_check(results, shown, command).encode()}
 
 
 def _operations_of(finding: Mapping[str, Any], columns: Columns) -> FindingOperations:

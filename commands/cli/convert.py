@@ -89,19 +89,19 @@ def _replacing(out: Path) -> Iterator[BinaryIO]:
     """Open a temporary file that replaces `out` when it is complete, so that no half history is
     left.
 
-    Devices are opened directly.
+    Devices are opened directly. Raise UserMistake if `out` is a file of the user.
     """
+    from commands.cli.own_files import note_as_own, require_replaceable
+    from harness.store import replacing
+
     if out.exists() and not out.is_file():
         with out.open("wb") as opened:
             yield opened
         return
-    temporary = out.with_name(f".{out.name}.part")
-    try:
-        with temporary.open("wb") as opened:
-            yield opened
-        temporary.replace(out)
-    finally:
-        temporary.unlink(missing_ok=True)
+    require_replaceable([out])
+    with replacing(out) as temporary, temporary.open("wb") as opened:
+        yield opened
+    note_as_own(out)
 
 
 def _convert(file: Path, values: dict[str, Any], out: BinaryIO) -> None:

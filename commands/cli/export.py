@@ -32,7 +32,8 @@ def command(run: Path, kind: str | None, out: Path | None) -> int:
     operations has one row per client operation, faults one per injected fault, events one per trace
     event.
     """
-    from reports.results.export import export
+    from commands.cli.own_files import note_as_own, require_replaceable
+    from reports.results.export import export, files_of
     from reports.results.run_data import load, needs_analysis
 
     needs_analysis()
@@ -45,6 +46,11 @@ def command(run: Path, kind: str | None, out: Path | None) -> int:
             raise
         click.echo(f"reprise: writing CSV: {lacking}", err=True)
         kind = "csv"
-    for path in export(loaded, kind or "parquet", out or loaded.folder / "frames"):
+    kind = kind or "parquet"
+    if out:
+        require_replaceable(files_of(kind, out).values())
+    for path in export(loaded, kind, out or loaded.folder / "frames"):
+        if out:
+            note_as_own(path)
         click.echo(str(path))
     return 0

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import textwrap
@@ -85,7 +86,7 @@ def _system_here() -> str:
 @command.command(example="new examples")
 def examples() -> None:
     """Write the folder examples, with the files that the documentation uses."""
-    if Path("examples").exists():
+    if os.path.lexists("examples"):
         raise UserMistake("examples exists already")
     shutil.copytree(EXAMPLES, "examples", ignore=shutil.ignore_patterns("__pycache__"))
     click.echo("wrote examples")
@@ -97,7 +98,7 @@ def _write(name: str, files: dict[str, str]) -> None:
         raise UserMistake(f"the name {name!r} cannot name a class; use letters, digits and _")
     targets = {TEMPLATES / template: Path(path.format(name)) for template, path in files.items()}
     for path in targets.values():
-        if path.exists():
+        if os.path.lexists(path):
             raise UserMistake(f"{path} exists already")
     type_name = "".join(word[:1].upper() + word[1:] for word in name.split("_"))
     for template, path in targets.items():

@@ -37,13 +37,16 @@ def export(run: Result, kind: str, folder: Path) -> list[Path]:
     Each file is replaced when it is complete.
     """
     folder.mkdir(parents=True, exist_ok=True)
-    files = []
-    for name in FRAMES:
-        path = folder / f"{name}.{kind}"
+    files = files_of(kind, folder)
+    for name, path in files.items():
         with replacing(path) as temporary:
             WRITERS[kind](getattr(run, name), temporary)
-        files.append(path)
-    return files
+    return [*files.values()]
+
+
+def files_of(kind: str, folder: Path) -> dict[str, Path]:
+    """Return the file that `export` writes for each frame."""
+    return {name: folder / f"{name}.{kind}" for name in FRAMES}
 
 
 def _write_parquet(frame: pd.DataFrame, path: Path) -> None:

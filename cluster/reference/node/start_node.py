@@ -87,7 +87,7 @@ def _config(
             encryption=key_file is not None,
         ),
         cluster=CLUSTER,
-        listen=("0.0.0.0", nodes[name][1]),  # noqa: S104 - reachable from other machines on purpose
+        listen=nodes[name],
         peers=nodes,
         data=str(file.parent / "data"),
         key_file="" if key_file is None else str(key_file.absolute()),

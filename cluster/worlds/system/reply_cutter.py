@@ -82,7 +82,8 @@ class ReplyCutter:
         Clients then see the nodes as they are, and may find one through another.
         """
         self.nodes = list(nodes)
-        self._servers.append(await asyncio.start_server(self._serve, "0.0.0.0", 0))  # noqa: S104
+        # The kernel redirects connections of this machine to its loopback address.
+        self._servers.append(await asyncio.start_server(self._serve, "127.0.0.1", 0))
         port = self._servers[0].sockets[0].getsockname()[1]
         rules = _REDIRECTION.format(addresses=addresses, mark=_OWN_MARK, port=port)
         await asyncio.to_thread(LocalRunner(), ["nft", "-f", "-"], rules)

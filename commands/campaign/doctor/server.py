@@ -9,7 +9,7 @@ from pathlib import Path
 _REQUEST_BYTES_MAX = 100
 
 
-def _serve(port: int) -> None:
+def _serve(address: str, port: int) -> None:
     """Add the number that a connection sends, if any, and answer with all numbers."""
     # The start scripts of many databases do this.
     if os.system("echo text >original && cp -p original copy"):  # noqa: S605
@@ -17,7 +17,7 @@ def _serve(port: int) -> None:
     folder = Path("numbers")
     folder.mkdir(exist_ok=True)
     descriptor = os.open(folder, os.O_RDONLY)
-    listener = socket.create_server(("", port))
+    listener = socket.create_server((address, port))
     while True:
         with suppress(ConnectionError), listener.accept()[0] as connection:
             if number := connection.recv(_REQUEST_BYTES_MAX).strip():
@@ -28,4 +28,4 @@ def _serve(port: int) -> None:
 
 
 if __name__ == "__main__":
-    _serve(int(sys.argv[1]))
+    _serve(sys.argv[1], int(sys.argv[2]))

@@ -35,7 +35,8 @@ class ProbeSystem(System):
     port = 7000
 
     def command(self, node: Node) -> list[Any]:
-        return [sys.executable, "-IS", Path(__file__).with_name("server.py"), node.port]
+        server = Path(__file__).with_name("server.py")
+        return [sys.executable, "-IS", server, node.address, node.port]
 
     def client(self, node: Node) -> Client:
         return Client(node)

@@ -36,6 +36,7 @@ _POWER_LOSS: Final = {
     "value": {"duration_ns": 100_000_000},
 }
 _OPERATIONS: Final = 50
+_ANY_IN_CONTAINER: Final = "0.0.0.0"  # noqa: S104 - it has one address, in the network of its run
 
 
 def reference_cluster(world: str, folder: Path) -> str:
@@ -73,7 +74,7 @@ def compose_file(folder: Path) -> str:
         with probe_image(folder) as image:
             service = {
                 "image": image,
-                "command": [*COMMAND, str(ProbeSystem.port)],
+                "command": [*COMMAND, _ANY_IN_CONTAINER, str(ProbeSystem.port)],
                 "x-reprise": {"client": "./system.py", "port": ProbeSystem.port},
             }
             (folder / "compose.yaml").write_text(json.dumps({"services": {"n1": service}}))

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from harness.errors import UserMistake
+from harness.store import Store
 
 _PROBE_BYTES: Final = 1 << 16
 """Written to a store before a run, and removed: a small part of what a run writes."""
@@ -28,6 +29,7 @@ def check_store(store: Path) -> None:
         with tempfile.TemporaryFile(dir=existing) as file:
             file.write(bytes(_PROBE_BYTES))
             file.flush()
+        Store(store).require_own_latest()
     except OSError as error:
         reason = "is not writable" if error.errno in _NOT_PERMITTED else f"fails: {error.strerror}"
         raise UserMistake(f"cannot write runs to {store}: {existing} {reason}") from None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import tempfile
 from base64 import b64encode
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -150,11 +151,10 @@ def protect(key_file: Path, name: str) -> int:
         text = wrap_text(key, name, os.environ)
         if unwrap_text(text, os.environ) != key:  # the file may be the only copy of the key
             raise UserMistake(f"{name} decrypts to another key; {key_file} was not changed")
-        temporary = key_file.with_name(f"{key_file.name}.tmp")
-        temporary.unlink(missing_ok=True)
-        temporary.touch(0o600, exist_ok=False)
+        descriptor, unique = tempfile.mkstemp(prefix=f".{key_file.name}.", dir=key_file.parent)
+        temporary = Path(unique)
         take_owner(temporary, key_file)
-        with temporary.open("w") as file:
+        with os.fdopen(descriptor, "w") as file:
             file.write(f"{text}\n")
             file.flush()
             os.fsync(file.fileno())

@@ -262,17 +262,15 @@ def test_viewer_of_porcupine_gets_its_data(file, tmp_path) -> None:
 
 
 def test_converted_file_is_whole_or_not_there(file, tmp_path) -> None:
-    """A file may be converted in its own place, and what was there stays where a conversion is
-    refused.
-    """
-    path = file("h.edn", SKEW)
+    """What was there stays where a conversion is refused."""
+    path, out = file("h.edn", SKEW), tmp_path / "out"
 
-    assert main(["convert", path, "--to", "jsonl", "--out", path]) == 0
-    converted = Path(path).read_bytes()
+    assert main(["convert", path, "--to", "jsonl", "--out", str(out)]) == 0
+    converted = out.read_bytes()
     assert converted.startswith(b"{")
-    assert main(["convert", path, "--to", "plume", "--out", path]) == Exit.MISTAKE
-    assert Path(path).read_bytes() == converted
-    assert [one.name for one in tmp_path.iterdir()] == ["h.edn"]
+    assert main(["convert", path, "--to", "plume", "--out", str(out)]) == Exit.MISTAKE
+    assert out.read_bytes() == converted
+    assert sorted(entry.name for entry in tmp_path.iterdir()) == ["h.edn", "out"]
 
 
 def test_files_of_one_name_keep_pages_of_their_own(file, tmp_path) -> None:

@@ -27,7 +27,7 @@ def test_each_start_of_a_directory_is_counted(tmp_path, monkeypatch):
 
     assert (config.node.name, config.node.incarnation) == ("n2", 2)
     assert config.node.peers == ("n1", "n2")
-    assert (config.listen, config.peers["n1"]) == (("0.0.0.0", 7001), ("a", 7000))
+    assert (config.listen, config.peers["n1"]) == (("b", 7001), ("a", 7000))
     assert not config.node.crash_points
     assert started[0][:3] == [sys.executable, "-m", "cluster.reference.node.main"]
 

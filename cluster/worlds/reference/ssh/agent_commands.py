@@ -195,14 +195,14 @@ class AgentCommands(NodeCommands, HostCommands):
 def _bindable(address: str) -> str:
     """Return `address` if this host has it.
 
-    Otherwise it is behind NAT, and the node listens on all addresses.
+    Otherwise it is behind NAT, and the node listens on the own address that leads there.
     """
-    with socket.socket() as probe:
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
         try:
             probe.bind((address, 0))
         except OSError:
-            return "0.0.0.0"  # noqa: S104 - otherwise the node cannot be reached
-    return address
+            probe.connect((address, 1))  # sends nothing, but chooses the route
+        return str(probe.getsockname()[0])
 
 
 async def _close_connection(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
