@@ -8,19 +8,6 @@ EFFECTS = "effects"
 """Their key in the final state of a node. A run that was cut off has none."""
 
 
-class Written(msgspec.Struct, frozen=True, kw_only=True):
-    """The files of a node at the end of a run."""
-
-    data_bytes: int
-    """The size of the files on its disk that have changed, and may hold data."""
-    only_diagnostics: list[str] | None
-    """The files on its disk that are not empty; None if one of them may hold data."""
-    outside: list[str]
-    """The files beside its disk that have changed, and may hold data."""
-    databases: list[str]
-    """Those of them that it has open, and that are named like the files of a database."""
-
-
 class Effects(msgspec.Struct, kw_only=True):
     """None stands for what the world cannot see, or had no reason to look at."""
 
@@ -32,6 +19,5 @@ class Effects(msgspec.Struct, kw_only=True):
     """The event of each fault of its disk that failed no call."""
     tears_armed: int = 0
     writes_torn: int = 0
-    syncs: int = 0
-    """Of files on its disk, since the load began."""
-    written: Written | None = None
+    disk_operations: int | None = None
+    """The writes, syncs and changes of names on its disk, since the load began."""

@@ -260,6 +260,8 @@ class Summary(RunResult, upgrades=SUMMARY_UPGRADES):
     cut_off: int = 0
     """As in `runs`."""
     wall_s: float = 0.0
+    disk_control_s: float = 0.0
+    """The part of `wall_s` that disk controls have had."""
     cpu_s: float = 0.0
     cpu_parts: dict[str, float] = {}
     """Of a simulated system: the CPU seconds of ``start-up``, and after that of ``supervisor``,

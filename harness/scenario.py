@@ -63,6 +63,8 @@ PROFILE = "profile"
 """The option that names the mix of faults which a search of the reference cluster drew."""
 TRIAL = "trial"
 """The kind of run that has no faults, and lasts until the system has served for a second."""
+DISK_CONTROL = "disk control"
+"""The kind of run which shows that a system keeps its data on the disks that faults reach."""
 
 WORKLOAD_RULES = "workload_rules"
 """The option that names a version of `cluster.rules`, by which old files are read."""

@@ -66,7 +66,7 @@ class ReadLimits(msgspec.Struct, frozen=True, kw_only=True):
 class Settling(Protocol):
     """Knows what the final reads are waiting for."""
 
-    def is_settled(self, read: Operation) -> bool:
+    def is_settled(self, read: Operation, /) -> bool:
         """Return whether the answer to a final read stands."""
 
 
@@ -92,6 +92,16 @@ def at_each_node(
 ) -> Generator:
     """Return `reads` for each of `threads`; each is repeated until its answer stands."""
     return on_threads(threads, each_thread(_Insisting(generator(reads), known, read_limits)))
+
+
+def once_at_each_node(reads: Generatorish, threads: range, read_limits: ReadLimits) -> Generator:
+    """Like `at_each_node`, but the first answer to each read stands."""
+    return at_each_node(reads, _AnyAnswer(), threads, read_limits)
+
+
+class _AnyAnswer:
+    def is_settled(self, _read: Operation, /) -> bool:
+        return True
 
 
 def all_lists(known: Acknowledged, first_key: int) -> Generator:

@@ -38,6 +38,7 @@ from harness.checkers.run.unexpected_exits import UnexpectedExits
 from harness.checkers.run.wrong_answers import WrongAnswers
 from harness.errors import UserMistake
 from harness.generator import (
+    NOTHING,
     Generatorish,
     each_thread,
     generator,
@@ -72,7 +73,9 @@ from workloads.ending import (
     all_lists,
     all_registers,
     ending,
+    once_at_each_node,
     plain_ending,
+    when_due,
 )
 from workloads.further_kinds import FurtherKinds
 from workloads.joint import FIRST_LIST
@@ -348,12 +351,17 @@ def on_system(
             final_generator=generator(plain_ending(final, last_readers, limits.serve_ns, timeouts)),
             checkers=(*checkers, FinalAnswers(), *([NodeAgreement()] if compares else [])),
         )
+        if clients.is_control:
+            adapted = replace(adapted, epilogue=adapted.final_generator)
         return adapted, aside
     variant = replace(variant, carry=partial(carry_with_hooks, variant.carry))
     read_limits = _read_limits(workload.name, promise, clients, timeouts, limits)
     adapted, variant = _with_ending(adapted, variant, clients, last_readers, read_limits)
     reads = final if variant.final is None and workload.options.get("read_percent") else None
-    return _with_hooks(adapted, variant, clients, timeouts, reads=reads, nodes=nodes), aside
+    adapted = _with_hooks(adapted, variant, clients, timeouts, reads=reads, nodes=nodes)
+    if clients.is_control:  # these workloads begin empty, so there is nothing to compare with
+        adapted = replace(adapted, final_generator=NOTHING, epilogue=adapted.final_generator)
+    return adapted, aside
 
 
 def _client_checkers(
@@ -412,7 +420,14 @@ def _as_promise(
     ready = [one for one in definition.reads if one.weight and load.can_draw(one)]
     reads = load.generator(ready) if ready and len(threads) > 1 else None
     variant = replace(ANY_METHODS, carry=load.carry)
-    return _with_hooks(workload, variant, clients, limits.timeouts, reads=reads, nodes=len(threads))
+    timeouts = limits.timeouts
+    workload = _with_hooks(workload, variant, clients, timeouts, reads=reads, nodes=len(threads))
+    if not clients.is_control:
+        return workload
+    # An application refuses to read what it has never heard of, so a failure is no reason to wait.
+    impatient = replace(limits, recovery_ns=0)
+    again = when_due(lambda: once_at_each_node([*load.final_reads()], threads, impatient))
+    return replace(workload, final_generator=final.first_reads(), epilogue=again)
 
 
 def _needing_replies(variant: OnSystem, promise: str, final: Generatorish) -> set[str]:
@@ -453,6 +468,8 @@ def _with_ending(
         final = all_lists(known, FIRST_LIST if clients.is_joint else 0)
     elif variant.load is RetiringRegisters:
         final = all_registers(known)
+    elif workload.name == "watch" and clients.is_control:
+        final = watch.FROM_THE_START
     writes = (
         KeyWrites(known, limit_ns)
         if variant.writes_keys or workload.name == "watch"

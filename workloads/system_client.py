@@ -57,7 +57,9 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     the `readers`, and how long nodes may take to agree.
 
     In a joint run they are those of one workload: its threads begin at `first`, those of the next
-    come `period` later, and its readers pause `slower` times as long.
+    come `period` later, and its readers pause `slower` times as long. In the disk control
+    (`is_control`) a workload's epilogue has the reads after the disks were put back, and its final
+    generator those with which they are compared.
     """
 
     methods: frozenset[str] = frozenset()
@@ -70,6 +72,7 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     slower: int = 1
     settle_ns: int = 0
     is_joint: bool = False
+    is_control: bool = False
     signals: RunSignals | None = None
 
 

@@ -26,6 +26,8 @@ PREFIX = "watched"
 
 _BACK = (None, None, 0, 1, 3, 10, 30, 100)
 """Where a watch of the load begins. With 0, a node that lags does not have the revision yet."""
+FROM_THE_START = {"f": "watch", "value": 1 << 30}
+"""Asks once for the first changes, without waiting for any."""
 _POLL_NS = SECOND_NS // 20
 
 
@@ -46,7 +48,7 @@ async def carry(caller: NodeCaller, operation: Operation) -> Any:
                 "for the workload watch it must return the revision of the change, an int"
             )
         return [key, value, revision]
-    if caller.is_final:
+    if caller.is_final and operation.value is None:
         return await _all_events(caller, max(acknowledged, default=0))
     if (back := operation.value) is not None:
         caller.watched = acknowledged[-1 - back] if back < len(acknowledged) else 0

@@ -1,4 +1,4 @@
-"""The worlds see where nodes write, whom they talk to, and when they are dead."""
+"""The worlds see whom nodes talk to, and when they are dead."""
 
 from __future__ import annotations
 
@@ -14,14 +14,8 @@ SYSTEM = '''
 import reprise
 
 SCRIPT = """
-echo "12:00:00 started" | tee -a messages >>../server.log
-echo $$ >../server.pid
-printf %0100d 0 >>../scratch.tmp
-printf %0100d 0 >>../records
-exec 3>>../../$0.wal
-printf %0100d 0 >&3
+echo "12:00:00 started" >>messages
 [ $0 = n1 ] && echo hello >/dev/udp/n2/9
-touch ../settings
 echo >../ready
 while [ $0 = n2 ]; do echo 12:00:01 alive >>messages; sleep 0.1; done
 exec sleep 1000
@@ -40,9 +34,6 @@ class Client:
 
 class Careless(reprise.System):
     nodes = 3
-
-    def prepare(self, node):
-        node.write("settings", "0" * 100)
 
     def command(self, node):
         (node.folder / "ready").unlink(missing_ok=True)
@@ -73,12 +64,11 @@ def results_of(folder, world, steps=STEPS, **options):
 @pytest.mark.long("variants", gate=["sim"])
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_faults_that_reach_nothing_earn_no_pass(tmp_path, world):
-    """The data is beside the disks, the client asks no node, and only n1 and n2 talk."""
+    """The client asks no node, and only n1 and n2 talk."""
     results = results_of(tmp_path, world)
 
     reasons = {found["checker"]: found["what"] for found in results.evidence}
-    assert (results.valid, reasons.keys()) == ("unknown", {"disks", "replies"})
-    assert "/n1.wal, {folder}/records; " in reasons["disks"]
+    assert (results.valid, reasons.keys()) == ("unknown", {"replies"})
     assert results.facts["faults"]["cut"] == results.facts["faults"]["disk-full"] == 1
     assert results.facts["faults_without_effect"] == {"cut": 1, "disk-eio": 1}
 

@@ -189,14 +189,14 @@ def test_another_processor_is_told_to_use_real_processes(reprise, monkeypatch, t
 
 
 @pytest.mark.second_python
-def test_the_results_of_a_counter_keep_the_checker_linearizable(require, reprise) -> None:
-    """It repeats the verdict about the sums."""
+def test_a_counter_is_judged_by_its_own_checker(require, reprise) -> None:
+    """That judges the sums."""
     require("redis", "is simulated")
 
     code, results = reprise("run", "counter", "--system", "redis", *SMALL, "--seed", 0)
 
-    checker = results["checkers"]["linearizable"]
-    assert (code, checker["valid"], checker["same_as"]) == (0, True, "counter")
+    checker = results["checkers"]["counter"]
+    assert (code, checker["valid"]) == (0, True)
     assert checker["facts"]["operations_judged"] > 0
 
 

@@ -105,6 +105,10 @@ class Ending:
         steps += [self._wait_after_relapse, self._reads_after_relapse]
         return on_threads(self._threads, phases(*map(when_due, steps)))
 
+    def first_reads(self) -> Generator:
+        """Return step 1 alone."""
+        return when_due(self._reads)
+
     def is_settled(self, read: Operation) -> bool:
         """Return whether the answer to a final read stands, so that it is not polled again."""
         self._answers_ns.append(read.time_ns)

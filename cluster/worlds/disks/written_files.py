@@ -1,7 +1,7 @@
-"""Finds the files that a node has written under load, on its disk and beside it.
+"""Finds the files that a node has open for writing outside its disk and its folder.
 
-Beside the disk it sees the node's folder, and what its processes have open for writing.
-`cluster.worlds.disks.file_roles` says which of these files hold data.
+A recording has none of them, so its crash states would meet them as the end of the run left them.
+`cluster.worlds.disks.file_roles` says which of these files a start can do without.
 """
 
 from __future__ import annotations
@@ -13,13 +13,11 @@ from contextlib import suppress
 from pathlib import Path
 from zlib import crc32
 
-from cluster.effects import Written
 from cluster.ledger import legible
 from cluster.masking.in_force import masked
 from cluster.worlds.disks.file_roles import (
     SAMPLE_BYTES,
     is_diagnostic,
-    is_named_as_data,
     is_named_as_no_data,
 )
 from cluster.worlds.file_tree import files_below
@@ -36,49 +34,28 @@ _MARKER_BYTES = 64
 
 
 class WrittenFiles:
-    """Compares the files of a node at two times. They may come and go meanwhile."""
+    """Compares the open files of a node at two times. They may come and go meanwhile."""
 
-    def __init__(self, folder: Path, disk: Path) -> None:
-        """`disk` has the files of ``data`` in the node's `folder`, perhaps behind its mount."""
-        self._folder, self._disk = folder, disk
-        self._before: set[tuple[int, ...]] = set()
-
-    def begin(self, pids: Iterable[int]) -> None:
+    def __init__(self, folder: Path, pids: Iterable[int]) -> None:
         """Note the files as they are. `pids` are the processes of the node."""
-        beside = [*files_below(self._folder, OURS), *self._open_outside(pids)]
-        self._before = {_version(status) for _, status in files_below(self._disk)}
-        self._before |= {_content(path, status) for path, status in beside}
+        self._folder = folder
+        self._before = {_content(link, status) for link, status in self._open_outside(pids)}
 
-    def since_begin(self, pids: Iterable[int]) -> Written:
-        """Return what has changed."""
-        on_disk = {path: status for path, status in files_below(self._disk) if status.st_size}
-        names = {path: legible(str(path.relative_to(self._disk))) for path in on_disk}
-        data = [status for path, status in on_disk.items() if not _is_diagnostic(path, path.name)]
-        beside = {
-            status.st_ino: (f"{IN_FOLDER}{path.relative_to(self._folder)}", path, status)
-            for path, status in files_below(self._folder, OURS)
-        }
-        opened = set()
+    def changed(self, pids: Iterable[int]) -> list[str]:
+        """Return the names of those that have changed since."""
+        in_folder = {status.st_ino for _, status in files_below(self._folder, OURS)}
+        names = set()
         for link, status in self._open_outside(pids):
             with suppress(OSError):
-                beside.setdefault(status.st_ino, (str(link.readlink()), link, status))
-                opened.add(status.st_ino)
-        outside = {
-            masked(legible(name)): inode in opened and is_named_as_data(name)
-            for inode, (name, path, status) in beside.items()
-            if status.st_size >= _MARKER_BYTES
-            and not (is_named_as_no_data(name) or _is_diagnostic(path, name))
-            and _content(path, status) not in self._before
-        }
-        return Written(
-            data_bytes=sum(status.st_size for status in data if self._has_changed(status)),
-            only_diagnostics=None if data else sorted(names.values()),
-            outside=sorted(outside),
-            databases=sorted(name for name, is_database in outside.items() if is_database),
-        )
-
-    def _has_changed(self, status: os.stat_result) -> bool:
-        return _version(status) not in self._before
+                name = str(link.readlink())
+                if (
+                    status.st_ino not in in_folder
+                    and status.st_size >= _MARKER_BYTES
+                    and not (is_named_as_no_data(name) or _is_diagnostic(link, name))
+                    and _content(link, status) not in self._before
+                ):
+                    names.add(masked(legible(name)))
+        return sorted(names)
 
     def _open_outside(self, pids: Iterable[int]) -> Iterator[tuple[Path, os.stat_result]]:
         """Yield the links in /proc to files that are open for writing, and have a name."""
@@ -99,14 +76,8 @@ class WrittenFiles:
                     yield link, status
 
 
-def _version(status: os.stat_result) -> tuple[int, ...]:
-    return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns
-
-
 def _content(path: Path, status: os.stat_result) -> tuple[int, ...]:
-    """Beside the disk a time says little: a simulation resets it, and each start writes the same
-    configuration again.
-    """
+    """A time says little: each start may write the same configuration again."""
     with suppress(OSError), path.open("rb") as file:
         return status.st_size, crc32(file.read(_COMPARED_BYTES))
     return (status.st_size,)

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from itertools import pairwise
 
 from cluster.effects import Effects
-from cluster.trace import Event, Fault, Stopped
+from cluster.trace import Event, Fault
 from cluster.worlds.disks.failing_disks import DISK_ERRORS, FailingDisks
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.node import NodeSlot
@@ -23,8 +23,7 @@ class EffectWatch:
         self.complete: dict[str, Effects] = {}
         """Those of all nodes, after `end`."""
         self._here: dict[str, HostOnThisMachine] = {}
-        self._syncs_before: dict[str, int] = {}
-        """Of the nodes whose files are watched. Those of a compose file have no folder."""
+        self._operations_before: dict[str, int] = {}
         self._failing = FailingDisks()
 
     async def begin(self) -> None:
@@ -32,9 +31,7 @@ class EffectWatch:
         for node, slot in self._slots.items():
             if isinstance(slot.host, HostOnThisMachine):
                 self._here[node] = slot.host
-                if slot.container is None:
-                    self._syncs_before[node] = slot.host.disk.status().syncs
-                    await slot.host.watch_files()
+                self._operations_before[node] = slot.host.disk.status().newest
 
     def disk_fails(self, fault: Fault) -> None:
         """Note that a fault of a disk is about to begin."""
@@ -48,14 +45,12 @@ class EffectWatch:
             self.of[node].unmet += self._failing.end(node, errors, actions)
 
     async def end(self, trace: Sequence[Event], start_ns: int, now_ns: int) -> None:
-        """Complete the effects. The nodes must still run, and have their files open."""
+        """Complete the effects. The nodes must still run."""
         faults = [one for one in trace if isinstance(one, Fault)]
         if self._slots and any(one.action == "cut" and one.target for one in faults):
             for node, peers in (await asyncio.to_thread(self._hosts.network.peers)).items():
                 self.of[node].peers = peers
-        has_hit_disks = any(one.action.startswith("disk-") for one in faults) or any(
-            isinstance(one, Stopped) and one.cause == "power" for one in trace
-        )
+        has_hit_disks = any(fault.action.startswith("disk-") for fault in faults)
         for node, slot in self._slots.items():
             effects = self.of[node]
             self.disk_healed(node)
@@ -64,7 +59,7 @@ class EffectWatch:
                 for one, following in pairwise([*slot.incarnations, None])
                 if one and one.ended_ns >= 0
             ]
-            if has_hit_disks and node in self._syncs_before:
-                effects.syncs = self._here[node].disk.status().syncs - self._syncs_before[node]
-                effects.written = await self._here[node].written_files()
+            if has_hit_disks and node in self._here:
+                newest = self._here[node].disk.status().newest
+                effects.disk_operations = newest - self._operations_before[node]
         self.complete = {node: self.of[node] for node in self._slots}

@@ -184,6 +184,14 @@ class HostFaults(NodeProcesses):
         action = WIPED_DISK if demand else "disk-wipe"
         self._note_damage(node, action, demand, self.system.wiped_disk_message)
 
+    async def keep_disks(self) -> None:
+        """Copy the disks of all nodes, which must be paused."""
+        await asyncio.gather(*(slot.host.keep_disk() for slot in self._slots.values()))
+
+    async def put_disks_back(self) -> None:
+        """Give all nodes, which must be stopped, the disks that `keep_disks` has copied."""
+        await asyncio.gather(*(slot.host.put_disk_back() for slot in self._slots.values()))
+
     async def _empty_disk(self, node: str) -> None:
         with suppress(DamageImpossible):  # it has no files
             await asyncio.to_thread(self._directories.damage, [node], FileDamage(kind="wipe"))

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
 
-from cluster.effects import Written
 from cluster.node_names import OWN
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.disks.mounted.messages import LostWork
@@ -110,6 +109,12 @@ class SystemHost(Protocol):
     async def settle(self) -> None:
         """Fsync every file and directory once."""
 
+    async def keep_disk(self) -> None:
+        """Copy the files of the disk. The program must be paused or stopped."""
+
+    async def put_disk_back(self) -> None:
+        """Replace the files of the disk by that copy. The program must be stopped."""
+
     async def begin_first_start(self) -> None:
         """Note from now on who writes to the disk, and when."""
 
@@ -143,12 +148,6 @@ class HostOnThisMachine(Protocol):
 
     def kill_process(self, pid: int) -> bool:
         """Kill one of `children`, and return whether it was still there."""
-
-    async def watch_files(self) -> None:
-        """Note the files on the disk and beside it."""
-
-    async def written_files(self) -> Written:
-        """Return where the programs have written since."""
 
 
 class SystemHosts(Protocol):

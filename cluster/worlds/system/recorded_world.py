@@ -24,7 +24,7 @@ from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.mounted.power_disk import PowerDisk
 from cluster.worlds.disks.mounted.stream import Cut, Streamed, read_stream
 from cluster.worlds.disks.mounted.writeback import Writeback
-from cluster.worlds.disks.written_files import IN_FOLDER
+from cluster.worlds.disks.written_files import IN_FOLDER, WrittenFiles
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.world import SystemWorld
 
@@ -64,6 +64,8 @@ class RecordedWorld(SystemWorld):
         """Of each container: the digests of the files on its disk before its first start."""
         self._changes: dict[str, Changes] = {}
         self._cuts: dict[str, Cut] = {}
+        self._outside: dict[str, WrittenFiles] = {}
+        """Not in the world ``docker``, where all but the disk is new at each start."""
 
     def run(self, main: Coroutine[Any, Any, None]) -> None:
         with self._files:
@@ -77,6 +79,8 @@ class RecordedWorld(SystemWorld):
                 await self._record_disk(host.recorded_folder.disk)
             if host.files and (changes := await asyncio.to_thread(host.container_changes)):
                 self._changes[node] = changes
+            if self.name == "local" and not host.files:
+                self._outside[node] = WrittenFiles(host.folder, host.processes())
             self.boot_ids[node] = str(host.boot_id)
             self.home = str(host.folder.parent)
             if not host.folder.parent.is_symlink():
@@ -145,9 +149,9 @@ class RecordedWorld(SystemWorld):
                     f"{node} changes {masked(legible(paths[0]))}, which is not on its disk; "
                     "put it into a volume"
                 )
-        elif self.name == "local":  # in docker all else is new at each start
-            outside = (await host.written_files()).outside
-            if paths := [path for path in outside if not path.startswith(IN_FOLDER)]:
+        elif node in self._outside:
+            paths = await asyncio.to_thread(self._outside[node].changed, host.processes())
+            if paths:
                 self.obstacle = (
                     f"{node} writes {paths[0]}, which is not on its disk; "
                     "keep it in the node's data or folder"

@@ -48,6 +48,7 @@ from commands.campaign.judge.goals import Goal, Goals
 from commands.campaign.judge.run_record import CRASH_STATE, RunRecord
 from commands.campaign.judge.verdict import judge
 from harness.checkers.checker import Valid
+from harness.checkers.run.disk_control import not_on_disks
 from harness.records.crash_causes import CrashCause
 
 KINDS = ("write", "fsync", "rename")
@@ -176,8 +177,15 @@ def explore_system(
         end = CrashState(len(disk.operations))
         if problem := loop.wait_for(node.check(image_of(disk, end), b"")):
             raise WorldFailed(f"without any fault but a kill at the end, the node {problem.words}")
+        # The disk control: on the disk from before the first write, the writes must be missing.
+        unwritten = image_of(disk, CrashState(recorded.recording.start))
+        is_on_disk = not load or loop.wait_for(node.check(unwritten, disk.output)) is not None
         exploring = _Exploring(CheckedStates(disk, check), recorded, bounds, load=load)
-        return exploring.explore(end_s, folder / "findings", progress)
+        found = exploring.explore(end_s, folder / "findings", progress)
+        if is_on_disk or found.valid is False:
+            return found
+        what = not_on_disks("the node had every acknowledged write")
+        return msgspec.structs.replace(found, valid="unknown", unknown=[what, *found.unknown])
 
     with masking(folder, secrets_of_system(system), (*OF_A_RUN, "findings")) as secrets:
         return BlockingWork().carry_out(work)

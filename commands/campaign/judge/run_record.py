@@ -17,6 +17,7 @@ from harness.checkers.finding_order import summary
 from harness.checkers.old_causes import cause_from_stored
 from harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
 from harness.checkers.run.episode_facts import ENTRIES_DONE
+from harness.checkers.run.unused_disks import NEEDS_CONTROL
 from harness.checkers.run.waits_sat_out import WAITED_OUT
 from harness.checkers.signature import Cause
 from harness.generator import SECOND_NS
@@ -28,13 +29,15 @@ from harness.run_result import RunResult
 Outcome = Literal["passed", "failed", "masked", "unknown", "error", "cut off"]
 """An attempt is *masked* if a cause that is accepted, or not its own, kept it from a verdict."""
 
-Kind = Literal["seed", "trial", "recording", "control", "crash state"]
+Kind = Literal["seed", "trial", "recording", "control", "crash state", "disk control"]
 """An aimed run is a seed that has judged crash states of its own."""
 SEED: Final = "seed"
 RECORDING: Final = "recording"
 """A seed whose file operations are recorded for crash states."""
 CONTROL: Final = "control"
 """The state of a crash that its recording has really survived."""
+DISK_CONTROL: Final = "disk control"
+"""It shows that the data is on the disks. This is also the state of one that has a verdict."""
 
 Seen = tuple[Cause, bool]
 """A signature, and whether it is accepted. That depends on the faults before each finding."""
@@ -43,7 +46,16 @@ How = Literal["fresh", "again", "altered"]
 """How a search chose an attempt."""
 
 State = Literal[
-    "", "trial", "replaced", "late", "not started", "error", "cut off", "unchecked", "crash state"
+    "",
+    "trial",
+    "replaced",
+    "late",
+    "not started",
+    "error",
+    "cut off",
+    "unchecked",
+    "crash state",
+    "disk control",
 ]
 COUNTED: Final = ""
 """It gives its seed a verdict. No run in another state does."""
@@ -154,6 +166,11 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_judged(self) -> bool:
         """Whether it has shown what its faults did."""
         return self.outcome in ("passed", "failed")
+
+    @property
+    def needs_disk_control(self) -> bool:
+        """Whether its pass, or that of its crash states, holds only if the data is on the disks."""
+        return self.outcome == "passed" and (NEEDS_CONTROL in self.facts or self.kind == RECORDING)
 
     @property
     def covered(self) -> tuple[str, ...]:

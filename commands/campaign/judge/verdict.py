@@ -19,6 +19,7 @@ from commands.campaign.judge.run_record import (
     CONTROL,
     COUNTED,
     CRASH_STATE,
+    DISK_CONTROL,
     OF_RECORDINGS,
     RECORDING,
     SEED,
@@ -114,7 +115,8 @@ def _first_doubt(attempts: Sequence[RunRecord]) -> RunRecord | None:
         # Not every suspect is marked: the first is recorded with no other to compare it with, and
         # a night that an earlier release began marks none.
         is_stuck = (one.state, one.outcome) == (COUNTED, "unknown") and is_suspect(one, attempts)
-        if one.blocks_pass or is_lost_state or is_wrong or is_stuck:
+        is_off_disks = (one.state, one.outcome) == (DISK_CONTROL, "unknown")
+        if one.blocks_pass or is_lost_state or is_wrong or is_stuck or is_off_disks:
             return one
     for state in (COUNTED, CRASH_STATE):
         ended = sorted((one for one in attempts if one.state == state), key=lambda one: not one.run)

@@ -16,7 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from commands.campaign.judge.goals import Fix, Goals
-from commands.campaign.judge.run_record import COUNTED, RunRecord
+from commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, REPLACED, RunRecord
 from commands.campaign.judge.verdict import judge
 from commands.campaign.nightly.contents import Gatherer, PlanBuild
 from commands.campaign.run.places import prepared_image_ids
@@ -145,6 +145,9 @@ class Observer:
             _written_so_far(file.parent),
             None if step.built_images is None else PlanBuild(Path(step.folder), step.built_images),
         )
+        self._needs_control = False
+        self._controls: list[bool] = []
+        """Whether each disk control of the entry's own runs has passed."""
         self._without_evidence: Counter[str] = Counter()
         self._hits: Counter[tuple[Cause, bool]] = Counter()
         budget_s = step.budget_s if step.kind == "search" else 0.0
@@ -174,6 +177,10 @@ class Observer:
     def add_own_run(self, record: RunRecord) -> None:
         """Count a run of the entry itself."""
         causes = causes_in(record, self._known)
+        # A single run has the verdict of its control already.
+        self._needs_control |= record.needs_disk_control and self._step.kind == "search"
+        if record.kind == DISK_CONTROL and record.state != REPLACED:
+            self._controls.append(record.outcome == "passed")
         if record.signs:
             self._signs.append(record.signs)
         if record.state == COUNTED:
@@ -230,6 +237,9 @@ class Observer:
             replace(seen, hits=self._hits[key], consequences=(*consequences.get(seen.cause, ()),))
             for key, seen in self._seen.items()
         ]
+        search = self._search
+        if not all(self._controls) or (self._needs_control and not self._controls):
+            search = replace(search, clean=0)  # the data may have moved where no fault reaches it
         observation = Observation(
             entry=self._step.name,
             release=release(),
@@ -237,7 +247,7 @@ class Observer:
             program=self.program,
             accept=tuple(self._scenario.accept),
             seen=tuple(seen),
-            search=self._search if self._step.fresh and self._search.runs else None,
+            search=search if self._step.fresh and search.runs else None,
             reproduced=self.reproduced,
             without_evidence={**self._without_evidence},
             problems=self.problems,

@@ -17,7 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.rules import Rules
-from commands.campaign.judge.run_record import COUNTED, NOT_STARTED, RunRecord
+from commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, NOT_STARTED, RunRecord
 from commands.campaign.nightly.observer import (
     Observer,
     causes_in,
@@ -31,11 +31,12 @@ from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.runner import Order, Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare
+from commands.campaign.systems.disk_control import control_of, controlled_workloads
 from harness.checkers.signature import Cause
 from harness.code_version import release
 from harness.errors import HarnessError, RunFailed, UserMistake
 from harness.records.failure_cause import causes_of, fails_for, findings_of
-from harness.records.fix_evidence import Lack
+from harness.records.fix_evidence import NOT_ON_DISKS, Lack
 from harness.records.night_causes import KnownCause, needed_of_reproducer
 from harness.records.night_evidence import Sample, SeenCause
 from harness.records.night_sightings import SCENARIO_KEYS
@@ -155,6 +156,8 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         while needs_more_runs(cause, sample, is_seen=is_seen):
             seed += 1
             record, lack, _ = deciding_run(replace(repeatable, seed=seed), failed.facts, attempt)
+            if not (lack or self._is_on_disks(run, repeatable, record)):
+                lack = NOT_ON_DISKS
             is_hit = self._shows(record, cause)
             is_seen = is_seen or is_hit
             shown = causes_in(record, self.causes)
@@ -189,6 +192,12 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             return Attempt(1, repeatable), repeatable
         return Attempt(1, stored, recorded=run.read_tape()), repeatable
 
+    def _is_on_disks(self, reproducer: RunFolder, scenario: Scenario, passed: RunRecord) -> bool:
+        """Return whether the disk control passes, if a run of `scenario` needs one."""
+        if not (passed.needs_disk_control and controlled_workloads(scenario.workload)):
+            return True
+        return self._run_once(reproducer, Attempt(1, control_of(scenario))).outcome == "passed"
+
     def _run_once(self, reproducer: RunFolder, attempt: Attempt) -> RunRecord:
         key = (reproducer.path, msgspec.json.encode(attempt.scenario))
         if key not in self._records:
@@ -212,7 +221,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             self.observer.add_cause(seen, record.run if is_kept else "", attempt.scenario.world)
         if not is_kept:
             self.runner.remove(record.run)
-        if record.state != COUNTED:
+        if record.state not in (COUNTED, DISK_CONTROL):
             raise OutOfTime
         return record
 

@@ -21,6 +21,7 @@ from commands.campaign.run.storing import store_finished
 from commands.campaign.shrink.further_seeds import Outcomes, further_seeds, outcome_of
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.campaign.shrink.simulated import shrink_simulated
+from commands.campaign.systems.controlled_run import with_disk_control
 from commands.campaign.systems.repeats import (
     CHANGED_BUDGET_S,
     IN_PROGRESS,
@@ -35,6 +36,7 @@ from commands.campaign.systems.repeats import (
 )
 from commands.campaign.systems.resolved_run import resolve
 from commands.campaign.systems.simulation import first_difference, simulate_system
+from harness.checkers.run.disk_control import DiskControl
 from harness.errors import UserMistake
 from harness.records.explanation import read_explanation
 from harness.records.failure_cause import Cause
@@ -76,6 +78,8 @@ class _Replay:
                 self.last = simulate_system(
                     scenario, folder=in_progress, with_stacks=self.before.valid is False, **more
                 )
+            if DiskControl.name in self.before.checkers:  # its verdict is that of the control
+                self.last = with_disk_control(self.last, in_progress, _simulate_into)
             shutil.rmtree(self.folder.path, ignore_errors=True)
             in_progress.path.rename(self.folder.path)
         finally:
@@ -106,6 +110,10 @@ class _Replay:
         environment = old | {name: new[name] for name in new if name not in _NOT_TAKING_PART}
         results = finished.results.replace(environment=environment)
         return msgspec.structs.replace(finished, results=results)
+
+
+def _simulate_into(scenario: Scenario, folder: RunFolder) -> Finished:
+    return simulate_system(scenario, folder=folder)
 
 
 def replay_exactly(job: Job, times: int | None) -> Conclusion:

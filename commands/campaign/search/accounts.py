@@ -2,6 +2,7 @@
 
 Each seed has one run that gives it its verdict. The other runs are counted in groups, by their
 state and their causes. Crash states have counts of their own, and are here only if they are kept.
+So are disk controls.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from commands.campaign.judge.run_record import (
     CONTROL,
     CRASH_STATE,
     CUT_OFF,
+    DISK_CONTROL,
     LATE,
     NOT_STARTED,
     OF_RECORDINGS,
@@ -55,7 +57,7 @@ def outcome_of(record: RunRecord) -> str:
 
 def accounts_of(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> dict[str, Any]:
     """Return the fields of a `harness.run_result.Summary` that account for these runs."""
-    others = [one for one in others if one.run or one.kind not in OF_RECORDINGS]
+    others = [one for one in others if one.run or one.kind not in (*OF_RECORDINGS, DISK_CONTROL)]
     counts = Counter(map(outcome_of, [*seeds, *others]))
     return {
         "runs": {"begun": counts.total(), **{outcome: counts[outcome] for outcome in OUTCOMES}},

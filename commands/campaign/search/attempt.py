@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from commands.campaign.judge.run_record import RECORDING, SEED, TRIAL, How, Kind
+from commands.campaign.judge.run_record import DISK_CONTROL, RECORDING, SEED, TRIAL, How, Kind
 from commands.campaign.run.outcome import Finished
 from commands.campaign.seeds.seed_plan import plan_second_run
 from commands.campaign.subjects.catalogue import subject_of
@@ -40,12 +40,14 @@ class Attempt(msgspec.Struct, frozen=True):
         """What it is for."""
         if self.state:
             return self.state.kind
+        if self.scenario.kind == DISK_CONTROL:
+            return DISK_CONTROL
         return TRIAL if self.is_trial else RECORDING if self.is_recorded else SEED
 
     @property
     def is_trial(self) -> bool:
-        """Whether it tries joint workloads. Trials have the numbers -1, -2 ..."""
-        return self.number < 0
+        """Whether it tries joint workloads. Trials and disk controls have numbers below 0."""
+        return self.number < 0 and self.scenario.kind != DISK_CONTROL
 
     @property
     def is_first(self) -> bool:

@@ -11,6 +11,7 @@ from cluster.old_fields import OldFields
 from commands.campaign.judge.run_record import (
     CUT_CAUSE,
     CUT_OFF,
+    DISK_CONTROL,
     TRIAL,
     UNCHECKED,
     RunRecord,
@@ -50,6 +51,8 @@ def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptRes
     is_harmless = attempt.is_trial and (not record.is_finding or is_excused(results))
     if is_harmless and record.state != CUT_OFF:
         record = replace(record, state=TRIAL, what=_trial_words(results), blocks_pass=False)
+    if attempt.kind == DISK_CONTROL and record.state != CUT_OFF:
+        record = replace(record, state=DISK_CONTROL)
     return replace(result_with(attempt, record), checkers=results.checkers)
 
 

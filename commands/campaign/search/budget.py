@@ -32,12 +32,16 @@ class Budget(NamedTuple):
 
     end_s: float
     first_end_s: float
-    """The end for the first run."""
+    """The end for the first run, and for disk controls."""
     slack_s: float = inf
 
     def end_of(self, number: int) -> float:
         """Return the end for the run with this number."""
         return self.end_s if number > 0 else self.first_end_s
+
+    def with_time_for_a_control(self, now_s: float) -> Budget:
+        """Return a budget in which a disk control that is due now has the time of a first run."""
+        return self._replace(first_end_s=max(self.first_end_s, now_s + FIRST_RUN_S))
 
     @property
     def cut_s(self) -> float:

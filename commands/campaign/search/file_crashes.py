@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from cluster.worlds.world import DiskCrash, DiskOperation
 from commands.campaign.explore.operation_crashes import KINDS, CrashFinding, OperationCrashes
 from commands.campaign.judge.goals import Goal, Goals
-from commands.campaign.judge.run_record import RunRecord
+from commands.campaign.judge.run_record import DISK_CONTROL, RunRecord
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.attempt_result import AttemptResult
 from commands.campaign.search.many_seeds import Search
@@ -87,6 +87,7 @@ class FileCrashes(Planner):
 
     def learn_from_seed(self, result: AttemptResult) -> tuple[Cell, ...]:
         """Plan the crashes at the places that a run without any has seen."""
+        self._controls.learn(self.scenario.workload, result.record)
         if result.record.goals or result.record.valid is not True:
             return ()
         for entry in self._entries_at(result.record.facts.get(PLACES, {})):
@@ -108,7 +109,7 @@ class FileCrashes(Planner):
 
     def goals(self, attempts: Sequence[RunRecord]) -> Goals:
         """See `Planner`."""
-        return Goals(wanted=[*map(Goal, self._entries)], facts={_STRUCK: 1})
+        return Goals(wanted=[*map(Goal, self._entries), *self._controls.goals], facts={_STRUCK: 1})
 
     def result(self, found: Search) -> OperationCrashes:
         """Return what the search has covered. Raises RunFailed if it failed without a crash."""
@@ -117,6 +118,8 @@ class FileCrashes(Planner):
             raise RunFailed(f"the system fails without crashes: {what}; see {found.first.run}")
         crashes, operations = [one for one in found.records if one.goals], self._operations()
         doubts = [one for one in crashes if one.run and one.outcome == "unknown"]
+        controls = [record for record in found.others if record.state == DISK_CONTROL]
+        doubts += [control for control in controls if control.outcome == "unknown"]
         errors = [one.what for one in found.others if one.outcome == "error"]
         return OperationCrashes(
             valid=found.valid,

@@ -145,7 +145,8 @@ def run_seeds(
     lists_early = is_long and (budget_s or 0) > _SHORT_BUDGET_S
     mode = msgspec.structs.replace(mode, is_long=is_long, lists_early=lists_early)
     subject, began_s = subject or subject_of(scenario.system), time.monotonic()
-    runner = Runner(store, start_time, partial(run_seed, subject=subject), subject)
+    run = partial(run_seed, subject=subject, with_control=False)
+    runner = Runner(store, start_time, run, subject)
     if scheduler in ("", LOCAL):  # other workers have worlds of their own
         with cutting_off(time.time() + _WATCH_SHARE * (budget_s or inf), is_first=False):
             subject.watch_files(scenario)
@@ -226,6 +227,8 @@ def _summary(
     )
     if found.valid is False or found.accepted:
         summary = summary.replace(violations=violations_of([*found.records, *found.others]))
+    if found.disk_control_s:
+        summary = summary.replace(disk_control_s=round(found.disk_control_s, 3))
     if found.everyday:
         summary = summary.replace(everyday=found.everyday)
     if found.crash_states:
@@ -310,7 +313,7 @@ def _passed_workloads(found: Search) -> set[str]:
 def _checkers(found: Search) -> dict[str, Any]:
     """Return the checkers of all workloads that have passed."""
     runs = found.passed.values()
-    return {name: one for run in runs for name, one in run.items() if "same_as" not in one}
+    return {name: checker for run in runs for name, checker in run.items()}
 
 
 def _store_totals(summary: Summary, found: Search, folder: RunFolder) -> None:

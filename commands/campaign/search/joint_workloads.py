@@ -57,6 +57,11 @@ class WorkloadTurns:
         order = in_turns({name: len(workloads_in(name)) for name in self._workloads}) or [""]
         return self._due.get(number) or turn_of(order, number, "workloads")
 
+    @property
+    def tried(self) -> list[str]:
+        """The workloads that take turns, without a joint run that still needs its trial."""
+        return [workload for workload in self._workloads if workload != self.untried]
+
     def learn(self, valid: Valid, checkers: Mapping[str, Any], next_number: int) -> Sequence[str]:
         """Take the result of a trial, and return the workloads that run alone from now on."""
         joint, self.untried = self.untried, ""

@@ -20,7 +20,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from commands.campaign.judge.run_record import COUNTED, ERROR, NOT_STARTED, UNCHECKED, RunRecord
+from commands.campaign.judge.run_record import (
+    COUNTED,
+    DISK_CONTROL,
+    ERROR,
+    NOT_STARTED,
+    UNCHECKED,
+    RunRecord,
+)
 from commands.campaign.judge.second_tries import after_second_try
 from commands.campaign.project.systems import is_python_file
 from commands.campaign.run.cutting_off import OutOfTime
@@ -173,6 +180,9 @@ class SearchLoop:
         executor = self._executor
         while self._unconfirmed and not self._stop_at_first and executor.has_room():
             self._start_confirmation(self._unconfirmed.popleft())
+        if control := self._planner.next_disk_control():
+            self._budget = self._budget.with_time_for_a_control(time.time())
+            self._pending.append(_Pending(control))
         self._start_states()
         # The way to another machine takes as long as a quick seed, so these wait there.
         queues = self._is_quick and executor.is_remote
@@ -267,8 +277,10 @@ class SearchLoop:
         end_s = budget.end_of(min((seed.attempt.number for seed in self._pending), default=1))
         if self._is_simulated:  # they cut themselves off, and a stop would leave them unchecked
             return end_s + budget.cleanup_s
-        # The first run has extra time only so that the search has one seed to show.
-        return budget.cut_s if self._recorder.seeds else max(budget.cut_s, end_s)
+        # Extra time is only for a seed to show, and for the control without which none passes.
+        has_control = any(seed.attempt.kind == DISK_CONTROL for seed in self._pending)
+        is_needed = has_control or not self._recorder.seeds
+        return max(budget.cut_s, end_s) if is_needed else budget.cut_s
 
     def _stop_wait_s(self, *, has_stopped: bool) -> float:
         if has_stopped:

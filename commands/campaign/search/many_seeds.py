@@ -16,7 +16,7 @@ import msgspec
 
 from cluster.old_fields import OldFields
 from commands.campaign.judge.fact_sums import summed_facts
-from commands.campaign.judge.run_record import COUNTED, CRASH_STATE, RunRecord
+from commands.campaign.judge.run_record import COUNTED, CRASH_STATE, DISK_CONTROL, RunRecord
 from commands.campaign.judge.verdict import judge
 from commands.campaign.run.executor import Workers, executor_for
 from commands.campaign.run.interrupts import deferring_interrupts
@@ -89,6 +89,8 @@ class Search(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
     losses_that_matter: str = ""
     wall_s: float
     cpu_s: float
+    disk_control_s: float = 0.0
+    """The part of `wall_s` that disk controls have had."""
     interrupted: bool
     not_started: RunRecord | None = None
     """The run that has ended the search because its nodes did not start."""
@@ -190,6 +192,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
         losses_that_matter=loop.losses_that_matter,
         wall_s=wall_s,
         cpu_s=sum(record.cpu_s for record in seeds),
+        disk_control_s=planner.states.spent_s.get(DISK_CONTROL, 0.0),
         interrupted=loop.interrupted,
         not_started=loop.not_started,
         error=loop.error,

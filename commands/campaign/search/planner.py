@@ -23,6 +23,7 @@ from commands.campaign.judge.run_record import COUNTED, CRASH_STATE, RECORDING, 
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.attempt_result import AttemptResult
 from commands.campaign.search.checklist import AGES, Checklist, Costs, Progress
+from commands.campaign.search.disk_controls import DiskControls
 from commands.campaign.search.joint_workloads import WorkloadTurns
 from commands.campaign.search.state_turns import OnlyStates, StateTurns
 from commands.campaign.search.steering import Steering
@@ -146,6 +147,10 @@ class Planner:
             for record in earlier
             if record.valid is True
         }
+        self._controls = DiskControls(scenario, attempts)
+        for record in earlier:
+            workload = self._turns.workload(record.seed - scenario.seed) or scenario.workload
+            self._controls.learn(workload, record)
         self.states = StateTurns(self._life_plan(), self._budget_s, mode.only_states, ages)
         self.states.survey.recall(attempts)
         self._lives: dict[int, int] = {}
@@ -221,6 +226,11 @@ class Planner:
         self._number += 1
         return attempt
 
+    def next_disk_control(self) -> Attempt | None:
+        """Return one that the seeds so far need. It waits to see which workloads may be joined."""
+        is_trying = self._turns.untried in self._trials
+        return None if is_trying else self._controls.next_attempt(self._turns.tried)
+
     def next_attempt(self, left_s: float = inf) -> Attempt | None:
         """Return the next attempt, whose load may last `left_s`. None means that there is none
         for now: the result of a trial or of entries of the list may allow more.
@@ -275,6 +285,7 @@ class Planner:
             self.checklist.learn(number, result.record)
         if number in self._lives:
             self.checklist.learn_from_life(self._lives[number], result.record)
+        self._controls.learn(scenario.workload, result.record)
         if has_passed:
             self.passed[scenario.workload] = result.checkers
         else:
@@ -304,10 +315,11 @@ class Planner:
             counts = states.counts(attempts)
             words = "; ".join(counts.gaps) or "no kind of crash state was tried; allow more time"
             missing = [] if counts.kinds_tried else [Goal("any", CRASH_STATE, if_missing=words)]
-            return Goals(wanted=[*states.goals, *missing], spent_s=states.spent_s)
+            wanted = [*states.goals, *missing, *self._controls.goals]
+            return Goals(wanted=wanted, spent_s=states.spent_s)
         entries = [Goal(name, cost_s=cost_s) for name, cost_s in self.checklist.wanted().items()]
         return Goals(
-            wanted=[*entries, *states.goals],
+            wanted=[*entries, *states.goals, *self._controls.goals],
             earlier=self.checklist.earlier_ages,
             spent_s=states.spent_s,
             untested_workloads=self._untested_workloads(),

@@ -55,6 +55,7 @@ from harness.store import RunFolder, Store
 
 _QUICK_S: Final = 1.0
 """A run that takes less time is simulated again if it is wanted later."""
+_run_without_control = partial(run_seed, with_control=False)
 
 
 class Order(msgspec.Struct, frozen=True):
@@ -75,7 +76,7 @@ class Runner(msgspec.Struct, frozen=True):
 
     store: Store | None = None
     start_time: str = ""
-    run_in_real_time: Callable[[Scenario, Store, str], Summary] = run_seed
+    run_in_real_time: Callable[[Scenario, Store, str], Summary] = _run_without_control
     subject: Subject | None = None
     """The subject of the search. Without it, each attempt loads its system itself."""
 
@@ -99,7 +100,7 @@ class Runner(msgspec.Struct, frozen=True):
         attempt = order.attempt
         run, recorded = self.run_in_real_time, RecordedRun()
         if attempt.is_recorded:
-            run = partial(run_seed, subject=self.subject, execute=recorded.execute)
+            run = partial(_run_without_control, subject=self.subject, execute=recorded.execute)
         with cutting_off(order.cut_s, is_first=attempt.is_first, when_stopped=True):
             if attempt.state:
                 return self._try_state(order, attempt.state)

@@ -112,3 +112,9 @@ class Subject(Protocol):
         """Plan, run and judge `scenario` in its world, with its files in `folder`. Raises
         RunFailed.
         """
+
+    def controlled(
+        self, finished: Finished, folder: RunFolder, reach: SshAccess | None
+    ) -> Finished:
+        """Return the run in `folder` with the result of its disk control, if it needs one."""
+        return finished

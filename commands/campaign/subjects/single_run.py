@@ -56,10 +56,12 @@ def run_seed(
     *,
     subject: Subject | None = None,
     execute: Callable[[Scenario, RunFolder], Finished] | None = None,
+    with_control: bool = True,
 ) -> Summary:
     """Run the scenario with its own seed, after `prepare`, and store the run. Raises RunFailed.
 
-    `execute` takes the place of `Subject.execute`.
+    `execute` takes the place of `Subject.execute`. The runs of a search share their disk control,
+    and so are not each run `with_control`.
     """
     subject = subject or subject_of(scenario.system)
     execute = execute or partial(subject.execute, reach=reach)
@@ -78,6 +80,8 @@ def run_seed(
         with store.new_run(name, start_time, begin) as folder, keeping_evidence(folder):
             with keeping_logs_after_ctrl_c(folder), interruptible():
                 finished = execute(scenario, folder)
+                if with_control:
+                    finished = subject.controlled(finished, folder, reach)
             return store_finished(finished, folder, reach)
     finally:
         after_load.cancel()

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,6 +20,7 @@ from commands.campaign.run.places import Needs, Say, prepare_images
 from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.subjects.interface import Subject
 from commands.campaign.subjects.system_searching import SystemSearching
+from commands.campaign.systems.controlled_run import with_disk_control
 from commands.campaign.systems.execution import (
     check_system,
     try_system,
@@ -133,6 +135,11 @@ class SystemUnderTest(Subject):
             return self.searching.simulate(scenario, folder=folder, twice=True)
         system = system_with_options(self._loader.kind_to_run(scenario), scenario)
         return execute_scenario(scenario, folder, reach, system)
+
+    def controlled(
+        self, finished: Finished, folder: RunFolder, reach: SshAccess | None
+    ) -> Finished:
+        return with_disk_control(finished, folder, partial(self.execute, reach=reach))
 
     def _kind(self, scenario: Scenario) -> type[System]:
         return self._loader.kind(scenario.system, scenario.rules)

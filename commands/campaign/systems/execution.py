@@ -310,9 +310,6 @@ def judge_system(
         finished.results["facts"][WAITED] = round(observed.wait.duration_ns / 1e9, 1)
     if finished.results.valid is True and (waits := _waits_sat_out(run, plan, observed)):
         finished.results["facts"][WAITED_OUT] = dict.fromkeys(waits, 1)
-    checkers = finished.results["checkers"]
-    if plan.scenario.workload == "counter" and "counter" in checkers:
-        checkers["linearizable"] = {**checkers["counter"], "evidence": [], "same_as": "counter"}
     deployment = deployment_in(system)
     if deployment and (advice := how_to_separate(system, finished.results, finished.history)):
         finished.results["how_to_separate"] = advice

@@ -22,6 +22,7 @@ from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Tape
 from commands.campaign.run.images import IMAGE_OPTIONS
 from commands.campaign.run.shared_plan import WARM_UP_NS, Planned, make_test
+from commands.campaign.systems.disk_control import control_test
 from commands.campaign.systems.faults import awaits_work, system_faults
 from commands.campaign.systems.joint_scenarios import PROMISE, with_workloads
 from commands.campaign.systems.options import BURST, OF_RUNS
@@ -56,6 +57,7 @@ from harness.runner.timeouts import (
     recovery_limits,
 )
 from harness.scenario import (
+    DISK_CONTROL,
     NO_NEMESIS,
     TRIAL,
     Scenario,
@@ -166,12 +168,8 @@ def plan_system(
     has_commands = scenario.workload == TEST_COMMANDS
     if has_commands:
         load = _command_load(run, tape, timeouts, limits)
-    elif len(stores_of(system)) > 1:
-        load = _load_of_stores(scenario, system, clients, make_load, burst)
     else:
-        load = _load_at(
-            asked, [*run.workloads], scenario, clients, make_load=make_load, burst=burst
-        )
+        load = _client_load(run, clients, make_load, burst)
     workload = msgspec.structs.replace(load.workload, burst=burst)
     settings = _settings(run, load, clients, limits)
     answers = _answer_watch(run, load)
@@ -199,11 +197,14 @@ def plan_system(
     )
     overtime_ns = _overtime_ns(scenario, system, load, limits.rejoin_ns, timeouts.final_ns)
     test = msgspec.structs.replace(
-        test, overtime_ns=overtime_ns, concurrency=load.threads, client_nodes=load.nodes or asked
+        _ready_for_restores(test, system),
+        overtime_ns=overtime_ns,
+        concurrency=load.threads,
+        client_nodes=load.nodes or asked,
     )
     return SystemPlan(
         scenario=scenario,
-        test=_ready_for_restores(test) if has_backups(type(system)) else test,
+        test=control_test(test, workload, run, timeouts) if clients.is_control else test,
         drawn={"nemesis": faults.names, **load.drawn},
         patience_s=clients.agree_ns / SECOND_NS,
         settings=settings,
@@ -215,7 +216,9 @@ def plan_system(
     )
 
 
-def _ready_for_restores(test: Test) -> Test:
+def _ready_for_restores(test: Test, system: System) -> Test:
+    if not has_backups(type(system)):
+        return test
     return msgspec.structs.replace(test, checkers=tuple(map(across_restores, test.checkers)))
 
 
@@ -290,7 +293,7 @@ def _checkers(run: ResolvedRun, load: _Load, limits: RecoveryLimits) -> tuple[Ch
             run, limits.rejoin_ns, load.promises, is_compared=bool(load.replicas)
         ),
         *([FirstAnswers(system.timeout_s, port_advice(system))] if _awaits_answers(run) else []),
-        UnusedDisks(has_state=not load.promises.keys().isdisjoint(JOINABLE)),
+        UnusedDisks(),
         *([LateJobs()] if containers_of(system) else []),
         *([SharedData()] if scenario.kind == TRIAL else []),
     )
@@ -306,6 +309,7 @@ def _clients(
         agree_ns=limits.rejoin_ns + settle_ns,
         settle_ns=settle_ns,
         is_joint=len(run.workloads) > 1,
+        is_control=run.scenario.kind == DISK_CONTROL,
         signals=signals,
     )
 
@@ -330,6 +334,17 @@ def all_methods(workload: str) -> frozenset[str]:
     """Return the methods of a client that can do everything that `workload` asks for."""
     variants = [variant for name in workloads_in(workload) for variant in ON_SYSTEMS.get(name, ())]
     return frozenset(method for variant in variants for method in variant.methods)
+
+
+def _client_load(
+    run: ResolvedRun, clients: Clients, make_load: Callable[..., _Load], burst: int
+) -> _Load:
+    """Return the load of the clients at the one store of the system, or at each of several."""
+    scenario, system = run.scenario, run.system
+    if len(stores_of(system)) > 1:
+        return _load_of_stores(scenario, system, clients, make_load, burst)
+    asked = client_nodes(system, scenario.nodes)
+    return _load_at(asked, [*run.workloads], scenario, clients, make_load=make_load, burst=burst)
 
 
 def _load_of_stores(

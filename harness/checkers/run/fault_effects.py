@@ -10,8 +10,8 @@ WITHOUT_EFFECT, WRITES_TORN = "faults_without_effect", "writes_torn"
 """Facts: a table by action, and a count."""
 TEAR = "tear"
 
-_SYNCS_OF_A_START, _BYTES_OF_A_START = 4, 256
-"""So much may go into an identity or a count of starts, while the data is elsewhere."""
+_OPERATIONS_OF_A_START = 10
+"""So many may go into an identity or a count of starts, while the data is elsewhere."""
 
 
 def effects_of(run: Run) -> dict[str, Effects]:
@@ -22,11 +22,8 @@ def effects_of(run: Run) -> dict[str, Effects]:
 
 def may_use_disk(effects: Effects) -> bool:
     """Return whether the load may have gone to the disk of a node."""
-    return (
-        effects.written is None
-        or effects.written.data_bytes > _BYTES_OF_A_START
-        or effects.syncs > _SYNCS_OF_A_START * len(effects.down_ns)
-    )
+    operations = effects.disk_operations
+    return operations is None or operations > _OPERATIONS_OF_A_START * len(effects.down_ns)
 
 
 def idle_cuts(run: Run) -> list[Fault]:

@@ -1,19 +1,22 @@
-"""Checks that power losses could take something: the nodes keep their data on their disks.
+"""Checks that power losses could take something: the nodes have files on their disks.
 
-A program that keeps its files elsewhere loses nothing when its disk does, so a pass would mean
-nothing.
+It also says whether the pass of a run rests on these disks. Whether the data is really there is
+shown by the disk control (`harness.checkers.run.disk_control`), which such a pass needs.
 """
 
 from collections import Counter, defaultdict
+from typing import Any
 
 from cluster.node_names import service_of
-from cluster.trace import Fault, Stopped, WorkLost
+from cluster.old_disks import OLD_DISK, WIPED_DISK
+from cluster.trace import Event, Fault, Restored, Stopped, WorkLost
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import untested
-from harness.checkers.run.fault_effects import effects_of, may_use_disk
 from harness.checkers.traits import Traits
 
 NOT_FSYNCED = "not_fsynced"
+NEEDS_CONTROL = "needs_disk_control"
+"""A fact: the run had a fault that reaches only what is on the disks."""
 SYNCFS = (
     "if your program uses them, syncfs and sync store nothing on a mounted disk: "
     "see Limits in docs/power-loss.md"
@@ -31,7 +34,8 @@ _FILES_SHOWN = 3
 
 
 class UnusedDisks:
-    """Returns unknown if nodes lost their power and no disk has a file, or files were beside it.
+    """Returns unknown if nodes lost their power and no disk has a file, or a container has
+    written where no power loss reaches.
 
     The fact ``not_fsynced`` counts for each file the power losses that took something from it.
     """
@@ -39,26 +43,21 @@ class UnusedDisks:
     name = "disks"
     traits = Traits(promise="none", time_may_settle=False)
 
-    def __init__(self, *, has_state: bool = False) -> None:
-        """`has_state`: the workload is known to store data, so some node must keep it."""
-        self._has_state = has_state
-
     def check(self, run: Run) -> Verdict:
         losses = Counter(
             path for event in run.trace if isinstance(event, WorkLost) for path, _, _ in event.files
         )
         lost_power = any(isinstance(one, Stopped) and one.cause == "power" for one in run.trace)
         tables = {NOT_FSYNCED: dict(losses), TRUSTED_FILES: _trusted_files(run)}
-        facts = {name: table for name, table in tables.items() if table}
-        if what := _out_of_reach(run) or _data_outside(run):
+        facts: dict[str, Any] = {name: table for name, table in tables.items() if table}
+        if what := _out_of_reach(run):
             return untested(self.name, facts, what)
-        if lost_power and self._has_state and (what := _only_diagnostics(run)):
-            return untested(self.name, facts, what)
-        if losses:
-            return Verdict(valid=True, facts=facts)
-        if not lost_power or any(
+        has_files = (
             state[FILES] for groups in run.final_state.values() for state in groups.values()
-        ):
+        )
+        if losses or not lost_power or any(has_files):
+            if any(map(_reaches_only_disks, run.trace)):
+                facts[NEEDS_CONTROL] = 1
             return Verdict(valid=True, facts=facts)
         what = (
             "nodes lost their power, but have no files on their disks: "
@@ -87,44 +86,11 @@ def _out_of_reach(run: Run) -> str:
     return ""
 
 
-def _data_outside(run: Run) -> str:
-    """Return which files beside its disk hold the data of a node whose disk had a fault.
-
-    If some disk is in use, the node may have no state, and only an open database counts.
-    """
-    effects = effects_of(run)
-    is_any_used = any(map(may_use_disk, effects.values()))
-    hit = {
-        one.node
-        for one in run.trace
-        if (isinstance(one, Stopped) and one.cause == "power")
-        or (isinstance(one, Fault) and one.action.startswith("disk-") and one.action != "disk-heal")
-    }
-    for node, one in effects.items():
-        if node not in hit or one.written is None:
-            continue
-        if files := one.written.databases if is_any_used else one.written.outside:
-            return (
-                f"{node} keeps data outside its disk, where no power loss or disk fault reaches "
-                f"it: {some_files(files)}; let the program keep it in {{data}} (node.data)"
-            )
-    return ""
-
-
-def _only_diagnostics(run: Run) -> str:
-    files: set[str] = set()
-    for one in effects_of(run).values():
-        # Records with a time of day look like messages, but a program syncs them.
-        if one.written is None or one.written.only_diagnostics is None or may_use_disk(one):
-            return ""
-        files.update(one.written.only_diagnostics)
-    if not files:
-        return ""
-    return (
-        "nodes lost their power, but their disks have only diagnostic messages: "
-        f"{some_files(sorted(files))}; let the program keep its data in {{data}} (node.data); "
-        "if it keeps everything in memory, choose --nemesis kill"
-    )
+def _reaches_only_disks(event: Event) -> bool:
+    if isinstance(event, Fault):
+        is_of_disk = event.action.startswith("disk-") or event.action in (OLD_DISK, WIPED_DISK)
+        return is_of_disk and event.action != "disk-heal"
+    return isinstance(event, Restored) or (isinstance(event, Stopped) and event.cause == "power")
 
 
 def some_files(files: list[str]) -> str:

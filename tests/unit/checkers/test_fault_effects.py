@@ -1,15 +1,15 @@
 """A fault counts by its effect."""
 
 import pytest
-from system_runs import MS, NODES, crash, fault
+from system_runs import MS, NODES, fault
 
-from cluster.effects import EFFECTS, Effects, Written
+from cluster.effects import EFFECTS, Effects
 from cluster.worlds.disks.file_roles import is_diagnostic, is_named_as_no_data
 from harness.checkers.checker import Run
 from harness.checkers.run.crash_facts import CrashFacts, in_vain
 from harness.checkers.run.dead_replies import DeadReplies
 from harness.checkers.run.named_faults import NamedFaults
-from harness.checkers.run.unused_disks import FILES, UnusedDisks
+from harness.checkers.run.unused_disks import FILES
 from harness.history.operation import NEMESIS, Operation
 
 
@@ -21,31 +21,16 @@ def run_with(*effects, trace=(), history=()):
     return Run(nodes=nodes, history=history, trace=[*trace], options={}, final_state=state)
 
 
-def wrote(syncs=0, **fields):
-    nothing = {"data_bytes": 0, "only_diagnostics": None, "outside": [], "databases": []}
-    return Effects(down_ns=[(1, 2)], syncs=syncs, written=Written(**nothing | fields))
+@pytest.mark.parametrize(("operations", "valid"), [(4, "unknown"), (50, True), (None, True)])
+def test_disk_faults_are_in_vain_if_only_the_starts_use_the_disk(operations, valid):
+    """Otherwise they have missed by chance."""
+    error = fault(1, "disk-eio", "n1")
+    history = [Operation(process=NEMESIS, type="info", f="fail", value={})] * 2
+    node = Effects(down_ns=[(1, 2)], unmet=[error], disk_operations=operations)
 
+    verdict = NamedFaults({"disk": ["fail"]}).check(run_with(node, trace=[error], history=history))
 
-@pytest.mark.parametrize(
-    ("nodes", "has_state", "named"),
-    [
-        ([wrote(outside=["/x/log"])], False, "/x/log"),
-        ([wrote(outside=["/x/log"], data_bytes=8, syncs=2)], True, "/x/log"),
-        ([wrote(outside=["/x/log"], data_bytes=8, syncs=50)], True, ""),
-        ([wrote(outside=["/x/log"]), wrote(data_bytes=999)], True, ""),
-        ([wrote(outside=["/a.wal"], databases=["/a.wal"], data_bytes=999)], True, "/a.wal"),
-        ([wrote(only_diagnostics=["redis.log"])], True, "redis.log"),
-        ([wrote(only_diagnostics=["redis.log"])], False, ""),
-        ([wrote(only_diagnostics=["records"], syncs=50)], True, ""),
-        ([Effects()], True, ""),
-    ],
-)
-def test_a_power_loss_must_reach_the_data(nodes, has_state, named):
-    """A node without state may have files beside its disk, and a world may not see any."""
-    run = run_with(*nodes, trace=crash(1, 2, "n1", "power"))
-    verdict = UnusedDisks(has_state=has_state).check(run)
-    assert verdict.valid == ("unknown" if named else True)
-    assert named in str(verdict.evidence)
+    assert verdict.valid == valid
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.trace import Stopped, WorkLost
 from harness.checkers.checker import Run
-from harness.checkers.run.unused_disks import FILES, NOT_FSYNCED, UnusedDisks
+from harness.checkers.run.unused_disks import FILES, NEEDS_CONTROL, NOT_FSYNCED, UnusedDisks
 
 
 @pytest.mark.parametrize(
@@ -31,4 +31,7 @@ def test_files_that_lost_something_are_counted():
     run = Run(nodes=("n1",), history=[], trace=trace, options={}, final_state=nothing_left)
     verdict = UnusedDisks().check(run)
 
-    assert (verdict.valid, verdict.facts) == (True, {NOT_FSYNCED: {"log": 2, "data": 1}})
+    assert (verdict.valid, verdict.facts) == (
+        True,
+        {NOT_FSYNCED: {"log": 2, "data": 1}, NEEDS_CONTROL: 1},
+    )

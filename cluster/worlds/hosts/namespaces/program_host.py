@@ -25,15 +25,14 @@ from zlib import crc32
 import msgspec
 
 from cluster.command_name import CALLED
-from cluster.effects import Written
 from cluster.long_waits import named_wait
 from cluster.mount_protocol import FORGETTING_S
 from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
+from cluster.worlds.disks.directory_tree import DirectoryTree
 from cluster.worlds.disks.mounted.device import DeviceFault
 from cluster.worlds.disks.mounted.hook_callers import HOOK_VARIABLE
 from cluster.worlds.disks.mounted.messages import LostWork, Strike
 from cluster.worlds.disks.mounted.power_disk import NameRule, PowerDisk
-from cluster.worlds.disks.written_files import WrittenFiles
 from cluster.worlds.errors import (
     UNKNOWN_EXIT,
     WorldFailed,
@@ -100,7 +99,7 @@ class ProgramHost(ABC):
         self.data = self.folder / "data"
         self.log = folder / "node.log"
         self.disk = PowerDisk(folder / "disk", folder / "data", name_rule=name_rule, zeros=zeros)
-        self._written = WrittenFiles(folder, folder / "disk" / "files")
+        self._disk_copy = DirectoryTree(folder / "data", folder / "kept" / "%control")
         self.recorded_folder: RecordedFolder | None = None
         self.files: NodeFiles | None = None
         """Those of its container, if it is a node of a compose file."""
@@ -167,7 +166,6 @@ class ProgramHost(ABC):
     def record_folder_at(self, mount: Path) -> None:
         """Let `make_disk` mount a `RecordedFolder` too. `folder` must lead to `mount`."""
         self.recorded_folder = RecordedFolder(self.log.parent, mount)
-        self._written = WrittenFiles(mount, self.real_files)
 
     def write(self, name: str, text: str) -> Path:
         """Write a file that programs can read into `folder`."""
@@ -389,13 +387,13 @@ class ProgramHost(ABC):
     async def lost_work(self) -> LostWork:
         return (await asyncio.to_thread(self.disk.status)).lost
 
-    async def watch_files(self) -> None:
-        """Note the files on the disk and beside it, for `written_files`."""
-        await asyncio.to_thread(self._written.begin, self.processes())
+    async def keep_disk(self) -> None:
+        """See `SystemHost`."""
+        await asyncio.to_thread(self._disk_copy.keep, "")
 
-    async def written_files(self) -> Written:
-        """Return where the programs have written since."""
-        return await asyncio.to_thread(self._written.since_begin, self.processes())
+    async def put_disk_back(self) -> None:
+        """See `SystemHost`."""
+        await asyncio.to_thread(self._disk_copy.restore, "")
 
     async def settle(self) -> None:
         """Make everything durable that is on the disk now.

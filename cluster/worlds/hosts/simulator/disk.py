@@ -15,7 +15,6 @@ from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
-from cluster.effects import Written
 from cluster.ledger import LedgerRecord, legible
 from cluster.worlds.disks.mapped_files import MappedFile
 from cluster.worlds.disks.mounted.backing import Backing, Losable
@@ -27,7 +26,6 @@ from cluster.worlds.disks.mounted.recorder import Recorder
 from cluster.worlds.disks.mounted.spans import Span
 from cluster.worlds.disks.mounted.syncs import Sync
 from cluster.worlds.disks.mounted.volume import Volume
-from cluster.worlds.disks.written_files import WrittenFiles
 from cluster.worlds.hosts.simulator.closes import Closes
 from cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, memory_folder
 from cluster.worlds.hosts.simulator.guests import Node, Thread
@@ -153,7 +151,6 @@ class Disk:
     ) -> None:
         self.node = node
         self.data = f"{RUN}/nodes/{node.name}/data"
-        self._written = WrittenFiles(Path(self.data).parent, Path(self.data))
         source = f"{HIDDEN}/disks/{node.name}"
         self.number = memory_folder(source)
         """That of its device."""
@@ -355,14 +352,6 @@ class Disk:
     def ledger(self, since: int = 0, *, with_data: bool = True) -> list[LedgerRecord]:
         """Return the records after number `since`."""
         return self.volume.recorder.since(since, with_data=with_data)
-
-    def watch_files(self) -> None:
-        """See `ProgramHost`."""
-        self._written.begin(self.node.processes)
-
-    def written_files(self) -> Written:
-        """See `ProgramHost`."""
-        return self._written.since_begin(self.node.processes)
 
     def status(self) -> StatusReply:
         """Return the state of the disk."""

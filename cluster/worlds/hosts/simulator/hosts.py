@@ -18,7 +18,6 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.effects import Written
 from cluster.long_waits import name_no_waits
 from cluster.node_names import OWN
 from cluster.systems.compose.deployment import Container
@@ -154,13 +153,6 @@ class SimulatedHost(ProgramHost):
 
     async def end_first_start(self, *, is_trusted: bool) -> None:
         self.disk.end_first_start(is_trusted=is_trusted)
-
-    async def watch_files(self) -> None:
-        self.disk.watch_files()
-
-    async def written_files(self) -> Written:
-        written: Written = self.disk.written_files()
-        return written
 
     async def set_realtime(self, offset_ns: int, drift_ppm: int) -> None:
         SUPERVISOR.set_clock(self.name, "set_wall", offset_ns, drift_ppm)

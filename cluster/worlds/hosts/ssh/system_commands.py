@@ -143,11 +143,13 @@ class SystemCommands(NodeCommands):
         if what not in (
             "begin_first_start",
             "disk_heal",
+            "keep_disk",
             "kill",
             "limit_disk",
             "lose_power",
             "lost_work",
             "pause",
+            "put_disk_back",
             "resume",
             "set_realtime",
             "settle",

@@ -256,6 +256,12 @@ class RemoteHost:
     async def settle(self) -> None:
         await self._do("settle")
 
+    async def keep_disk(self) -> None:
+        await self._do("keep_disk")
+
+    async def put_disk_back(self) -> None:
+        await self._do("put_disk_back")
+
     async def begin_first_start(self) -> None:
         await self._do("begin_first_start")
 

@@ -1,0 +1,121 @@
+"""Plan the disk control of a system, and add its result to a run that needs it. Pure.
+
+`harness.checkers.run.disk_control` says what the control is. It is a run of its own, so a failure
+keeps its disks and its logs, and only a pass pays for it.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from commands.campaign.systems.joint_scenarios import with_workloads
+from commands.campaign.systems.lives.second_life import MAINTAIN, Maintenance
+from commands.campaign.systems.resolved_run import ResolvedRun
+from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.disk_control import (
+    KEEP_DISKS,
+    PUT_DISKS_BACK,
+    STARTS_EMPTY,
+    DiskControl,
+)
+from harness.checkers.run.unused_disks import NEEDS_CONTROL
+from harness.generator import SECOND_NS, beside, clients, nemesis, phases, sleep, stagger
+from harness.run_result import RunResult
+from harness.runner.client import Nemesis
+from harness.runner.test import Test, Workload
+from harness.runner.timeouts import ClientTimeouts
+from harness.scenario import DISK_CONTROL, NO_NEMESIS, Drawn, Scenario, workloads_in
+from nemesis.disk_control import AWAIT_WRITES, DiskControlNemesis
+from nemesis.package import Composed
+from nemesis.ready import ReadyNemesis
+from workloads.antithesis import TEST_COMMANDS
+from workloads.exact import EXACT
+
+_WITHOUT_READS: Final = ("lock", TEST_COMMANDS)
+"""No answer of these shows where data lies. A fencing token, for one, may come from a clock."""
+_RATE_HZ, _SIMULATED_RATE_HZ = 300.0, 100.0
+_BACKGROUND_HZ: Final = 20.0
+"""The rate of a workload whose work may be done in the background: the control waits for it."""
+_MOSTLY_ENQUEUES: Final = 90
+"""The control needs elements that are still in the queue."""
+
+
+def controlled_workloads(workload: str) -> list[str]:
+    """Return the parts of a joint `workload` for which there is a control."""
+    return [name for name in workloads_in(workload) if name not in _WITHOUT_READS]
+
+
+def control_of(scenario: Scenario) -> Scenario:
+    """Return the disk control for the runs of `scenario`, which has `controlled_workloads`."""
+    names = controlled_workloads(scenario.workload)
+    scenario = with_workloads(scenario, names)
+    options = {name: value for name, value in scenario.options.items() if name != EXACT}
+    if "queue" in names:
+        options.pop("queue.enqueue_percent", None)
+        options["enqueue_percent"] = _MOSTLY_ENQUEUES
+    rate_hz = _SIMULATED_RATE_HZ if scenario.simulated else _RATE_HZ
+    return replace(
+        scenario,
+        nemesis=[NO_NEMESIS],
+        faults=[],
+        stimuli={},
+        options=options,
+        concurrency=max(2, scenario.nodes),
+        rate=rate_hz if {*names} <= {*STARTS_EMPTY} else _BACKGROUND_HZ * len(names),
+        time_limit_s=1.0,
+        must_strike=False,
+        keep_disks=False,
+        drawn=Drawn(kind=DISK_CONTROL),
+    )
+
+
+def control_test(
+    usual: Test, workload: Workload, run: ResolvedRun, timeouts: ClientTimeouts
+) -> Test:
+    """Return the test of the control, in place of the `usual` one of its scenario."""
+    system, names = run.system, workloads_in(run.scenario.workload)
+    load = clients(stagger(round(SECOND_NS / run.scenario.rate), workload.generator))
+    # A snapshot may go to another place than the log.
+    maintenance = [{"f": MAINTAIN, "value": {"name": name}} for name in system.maintenance]
+    # A node that serves stale reads may not have replayed its log yet.
+    settle_s = system.settle_s if {*names} <= {*STARTS_EMPTY} else 0
+    generator = phases(
+        nemesis({"f": KEEP_DISKS}),
+        beside(nemesis([{"f": AWAIT_WRITES}, sleep(0)]), load),
+        nemesis([*maintenance, {"f": CATCH_UP}]),
+        clients(workload.final_generator),
+        nemesis([{"f": PUT_DISKS_BACK}, {"f": CATCH_UP}, sleep(round(settle_s * SECOND_NS))]),
+        clients(workload.epilogue),
+    )
+    nemeses: list[Nemesis] = [
+        DiskControlNemesis(),
+        Maintenance(round(system.failover_timeout_s * SECOND_NS)),
+        ReadyNemesis(lambda is_lost: timeouts.end_load(hopeless=is_lost)),
+    ]
+    return replace(
+        usual,
+        generator=generator,
+        nemesis=Composed(nemeses),
+        checkers=(DiskControl(run.scenario.workload),),
+        stimuli={},
+    )
+
+
+def needs_control(results: RunResult) -> bool:
+    """Return whether a run has passed through faults that reach only its disks."""
+    has_control = bool(controlled_workloads(results.workload))
+    return results.valid is True and NEEDS_CONTROL in results.facts and has_control
+
+
+def with_control(results: RunResult, control: RunResult) -> RunResult:
+    """Return the `results` of a run that has passed, and whose `control` has not."""
+    undecided = {
+        name: checker for name, checker in control.checkers.items() if checker.valid is not True
+    }
+    return results.replace(
+        valid="unknown",
+        checkers={**results.checkers, **undecided},
+        evidence=[*control.evidence, *results.evidence],
+    )

@@ -1,0 +1,92 @@
+"""No pass through power losses without the control which shows that the data is on the disks."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+import reprise
+from commands.cli.error_handling import run_command
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+STORE = str(Path(__file__).parents[1] / "support" / "every_workload" / "store.py")
+WRITES = {
+    "append": "txn",
+    "bank": "transfer",
+    "counter": "increment",
+    "jobs": "submit",
+    "queue": "enqueue,dequeue",
+    "register": "write",
+    "set": "add",
+    "watch": "write",
+}
+NOT_ON_DISKS = "the data is not on the disks that Reprise controls"
+POWER_LOSS = {"f": "power-loss", "targets": ["n1"], "value": {"duration_ns": 10_000_000}}
+SHORT = {"system": STORE, "world": "sim", "nodes": 1, "time_limit_s": 0.8, "concurrency": 2}
+
+
+def run(workload, store, outside="", fault=POWER_LOSS, **settings):
+    faults = [{**fault, "when": {"kind": "at", "time_s": 0.4}}]
+    options = {"outside": outside}
+    return reprise.run(workload, store=store, faults=faults, options=options, **SHORT | settings)
+
+
+@pytest.mark.long("variants", gate=["set", "jobs"])
+@pytest.mark.parametrize("workload", WRITES)
+def test_records_beside_the_disk_earn_no_pass(workload, tmp_path):
+    """The same store passes with its records on the disk, and its control leaves nothing."""
+    outside, inside = run(workload, tmp_path, WRITES[workload]), run(workload, tmp_path)
+
+    assert (outside.valid, inside.valid) == ("unknown", True)
+    assert NOT_ON_DISKS in outside.findings[0]["what"]
+    assert (outside.folder / "disk-control" / "history.jsonl").exists()
+    assert not (inside.folder / "disk-control").exists()
+
+
+@pytest.mark.long("variants", gate=["local"])
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_one_workload_with_its_records_elsewhere_is_enough(world, tmp_path):
+    """All other data of the joint run goes with the disks."""
+    joint = "+".join([*WRITES, "lock"])
+
+    result = run(joint, tmp_path, "increment", world=world, nodes=2, rate=300, time_limit_s=3)
+
+    assert result.valid == "unknown"
+    assert "answered counter/read with" in result.findings[0]["what"]
+
+
+def test_a_run_that_touches_no_disk_needs_no_control(tmp_path):
+    """A kill loses nothing, wherever the files are."""
+    assert run("set", tmp_path, "add", {**POWER_LOSS, "f": "kill"}).valid is True
+
+
+def test_a_replay_has_the_verdict_of_the_control_too(tmp_path):
+    """It would differ from its run otherwise."""
+    assert reprise.replay(run("set", tmp_path, "add")).data["identical"]
+
+
+@pytest.mark.parametrize(("outside", "code"), [("add", 2), ("", 0)])
+def test_a_search_has_one_control_for_all_its_seeds(outside, code, tmp_path, capsys):
+    """A control that passes is not among the runs that the search accounts for."""
+    search = ["search", "set", "--system", STORE, "--world", "sim", "--nemesis", "power"]
+    search += ["--nodes", "1", "--seeds", "2", "--seed", "1", "--time-limit", "1.5"]
+    search += ["-o", f"outside={outside}", "-o", "interval_s=0.5", "--store", str(tmp_path)]
+
+    assert run_command([*search, "--json", "--quiet"]) == code
+    summary = json.loads(capsys.readouterr().out.splitlines()[-1])
+    assert summary["runs"]["begun"] == 2 + bool(outside)
+    assert (NOT_ON_DISKS in str(summary["evidence"])) is bool(outside)
+    assert summary["disk_control_s"] > 0
+
+
+@pytest.mark.long("variants", gate=["load"])
+@pytest.mark.parametrize("phase", ["load", "cluster"])
+def test_no_exploration_passes_with_the_records_elsewhere(phase, tmp_path, capsys):
+    """Its crashes can take nothing from them."""
+    explore = ["explore", "--system", STORE, "--phase", phase, "--power", "--crashes", "2"]
+    explore += ["--budget", "30s"]  # a tenth of it is spent on the wait for a rename
+    explore += ["-o", "outside=write,add", "--store", str(tmp_path), "--quiet"]
+
+    assert run_command(explore) == 2
+    assert NOT_ON_DISKS in " ".join(capsys.readouterr().out.split())

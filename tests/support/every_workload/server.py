@@ -1,0 +1,152 @@
+"""A store for every built-in workload: server.py ADDRESS PRIMARY FOLDER OUTSIDE METHODS.
+
+The primary logs each request that changes something, and replays its logs at a start. Any other
+node passes its requests on. The `METHODS` that are named have their log in `OUTSIDE`.
+"""
+
+import json
+import os
+import socket
+import socketserver
+import sys
+import time
+from collections import Counter, defaultdict, deque
+from pathlib import Path
+from threading import Lock
+
+PORT, LEASE_S = 7000, 0.3
+READS = ("read", "elements", "effects", "count", "balances", "watch")
+
+
+class Data:
+    """Its methods are those of a client."""
+
+    def __init__(self):
+        self.values, self.lists, self.accounts = {}, defaultdict(list), Counter()
+        self.queue, self.events = deque(), []
+        self.now_s = self.sum = self.token = self.held_until_s = 0
+
+    def read(self, key):
+        return self.values.get(key)
+
+    def write(self, key, value):
+        self.values[key] = value
+        self.events.append([len(self.events) + 1, key, value])
+        return len(self.events)
+
+    def watch(self, prefix, after):
+        return [event for event in self.events[after:] if event[1].startswith(prefix)]
+
+    def add(self, element):
+        self.lists["set"].append(element)
+
+    def elements(self):
+        return self.lists["set"]
+
+    def submit(self, job):
+        self.lists["jobs"].append(job)
+
+    def effects(self):
+        return self.lists["jobs"]
+
+    def txn(self, steps):
+        done = []
+        for f, key, value in steps:
+            if f == "append":
+                self.lists[key].append(value)
+            done.append([f, key, value if f == "append" else [*self.lists[key]]])
+        return done
+
+    def increment(self, amount):
+        self.sum += amount
+
+    def count(self):
+        return self.sum
+
+    def enqueue(self, element):
+        self.queue.append(element)
+
+    def dequeue(self):
+        return self.queue.popleft() if self.queue else None
+
+    def transfer(self, source, target, amount):
+        self.accounts.update({source: -amount, target: amount})
+
+    def balances(self):
+        return self.accounts
+
+    def acquire(self):
+        if self.now_s < self.held_until_s:
+            return None
+        self.token, self.held_until_s = self.token + 1, self.now_s + LEASE_S
+        return self.token
+
+    def release(self, token):
+        if token == self.token:
+            self.held_until_s = 0
+
+
+def apply(now_s, method, *arguments):
+    data.now_s = now_s
+    return getattr(data, method)(*arguments)
+
+
+def replayed(folder):
+    """Apply the whole records of the log in `folder`, and return that log without its torn end."""
+    log, size = Path(folder, "log").open("a+b", buffering=0), 0  # noqa: SIM115 - it stays open
+    for line in Path(folder, "log").read_bytes().splitlines(keepends=True):
+        if not line.endswith(b"\n") or b"\0" in line:
+            break
+        apply(*json.loads(line))
+        size += len(line)
+    log.truncate(size)
+    os.fsync(log.fileno())
+    return log
+
+
+def answer(line):
+    record = [time.time(), *json.loads(line)]
+    with turn:
+        if record[1] not in READS:
+            log = outside_log if record[1] in methods.split(",") else own_log
+            log.write(json.dumps(record).encode() + b"\n")
+            os.fsync(log.fileno())  # before the reply
+            if log is outside_log:  # the disk is in use wherever the records are
+                own_log.write(b'[0, "count"]\n')
+                os.fsync(own_log.fileno())
+        return json.dumps(apply(*record)).encode() + b"\n"
+
+
+def pass_on(line):
+    try:
+        with socket.create_connection((primary, PORT), timeout=1) as connection:
+            connection.sendall(line)
+            return connection.makefile("rb").readline()
+    except OSError:
+        return b""
+
+
+class Connection(socketserver.StreamRequestHandler):
+    """One request is one line."""
+
+    def handle(self):
+        for line in self.rfile:
+            reply = answer(line) if address == primary else pass_on(line)
+            if not reply.endswith(b"\n"):
+                return
+            self.wfile.write(reply)
+
+
+class Server(socketserver.ThreadingTCPServer):
+    """A thread for each connection."""
+
+    allow_reuse_address, request_queue_size = True, 100
+
+    def handle_error(self, request, client_address):
+        """A client may go away at any time."""
+
+
+address, primary, folder, outside, methods = sys.argv[1:]
+data, turn = Data(), Lock()
+own_log, outside_log = replayed(folder), methods and replayed(outside)
+Server((address, PORT), Connection).serve_forever()
