@@ -308,7 +308,6 @@ def on_system(
     variant: OnSystem,
     *,
     promise: str,
-    may_exit: bool,
     timeout_ns: int | ClientTimeouts,
     first_start_ns: int,
     nodes: int,
@@ -335,7 +334,7 @@ def on_system(
         *own,
         *_client_checkers(variant, limits, is_built_in=is_built_in),
         DeadReplies(replies),
-        *node_checkers(limits, may_exit=may_exit),
+        *node_checkers(limits),
     )
     last_readers = range(clients.first, clients.first + nodes)
     adapted = replace(workload, checkers=checkers, final_generator=final, stimuli=stimuli)
@@ -527,11 +526,11 @@ def _needs_trace(checker: Checker) -> bool:
     return getattr(checker, "needs_trace", False)
 
 
-def node_checkers(limits: RecoveryLimits, *, may_exit: bool) -> list[Checker]:
+def node_checkers(limits: RecoveryLimits) -> list[Checker]:
     """Return the checkers of what the nodes of any system do."""
     return [
         CrashFacts(),
-        *([] if may_exit else [WithCircumstances(UnexpectedExits())]),
+        WithCircumstances(UnexpectedExits()),
         WithCircumstances(LoggedErrors()),
         Assertions(),
         WithCircumstances(Rejoin(limits.rejoin_ns)),

@@ -71,7 +71,8 @@ class Etcd(Shipped):
     # A member that has lost its data must be removed and added again, says
     # https://etcd.io/docs/v3.5/op-guide/runtime-configuration/.
     on_wiped_disk = "refuse"
-    wiped_disk_message = "has already been bootstrapped"
+    # One that was replaced before starts with its first ID, which the cluster has removed.
+    wiped_disk_message = "has already been bootstrapped|has been permanently removed"
     # Disk: committed writes outlast a member whose hardware fails, says
     # https://etcd.io/docs/v3.4/op-guide/failures/. Clock jumps are not named: `source` makes its
     # promise for keys without a condition on clocks, but lets leases expire by the wall clock.

@@ -143,6 +143,11 @@ def _with_causes(error: str, output: str) -> list[str]:
     return [error, *([root.error] if root else []), *_NODE_CAUSE.findall(below)]
 
 
+def tells_of_bug(error: str) -> bool:
+    """Return whether `error` is one that only a mistake in the code raises, such as a KeyError."""
+    return bool(_BUG.search(error)) or reports_corruption(error)
+
+
 def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:
     """Return whether one of `errors` tells of a broken connection, a timeout or a server that is
     away; with `of_child`, or of a dead process.

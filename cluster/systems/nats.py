@@ -1,7 +1,7 @@
 """NATS with JetStream: the elements of a set are messages of a stream with three replicas.
 
-Before 2.10, and with ``-o sync_interval=2m``, a server acknowledges a message before it is fsynced,
-so the default faults then have no power loss.
+Before 2.10.23, and with ``-o sync_interval=2m``, a server acknowledges a message before it is
+fsynced, so the default faults then have no power loss.
 Needs nats-py: ``pip install 'reprise-harness[systems]'``.
 """
 
@@ -16,6 +16,8 @@ from typing import Any
 from cluster.systems.replies import BadReply, decoding
 from cluster.systems.shipped import Shipped, named_by_most, quoted, release_of
 from cluster.systems.system import Node, System
+from cluster.systems.weaknesses import NATS_UNSYNCED_LOG
+from cluster.weakness import Weakness
 
 _MARK = "read"
 """How the subject ends of the message that each read publishes first."""
@@ -33,9 +35,9 @@ cluster {{
     routes: [{routes}]
 }}
 """
-_SYNCS_SINCE = (2, 10)
-"""From this release on, ``sync_interval: always`` fsyncs a message before it is acknowledged, says
-https://docs.nats.io/nats-concepts/jetstream.
+_SYNCS_SINCE = (2, 10, 23)
+"""From this release on, ``sync_interval: always`` fsyncs a message before it is acknowledged. Those
+from 2.10.0 on have the setting, but do not apply it to their Raft log (nats-server #6041).
 """
 _PLACING_S = 0.5
 """How long the creation of a consumer may take; it never ends at a server that is down."""
@@ -56,7 +58,8 @@ class Nats(Shipped):
     snapshot_received = "Pausing our apply channel"  # while it fetches the messages of a snapshot
     recovery_timeout_s = 60  # a stream of 2.9 may stay without a leader for 20 s at a time
     faults: Sequence[str] = ("kill", "pause", "partition", "upgrade")
-    unpromised = "at a power loss before 2.10, which acknowledges a message before it is fsynced"
+    unpromised = "at a power loss before 2.10.23, which acknowledges a message before its fsync"
+    known_weaknesses: Sequence[Weakness] = (NATS_UNSYNCED_LOG,)
     source = "https://docs.nats.io/using-nats/developer/develop_jetstream"
     install = "apt-get install nats-server"
     version = ("nats-server", "--version")
@@ -66,7 +69,7 @@ class Nats(Shipped):
         programs = [one or "nats-server" for one in self.versions.values()] or ["nats-server"]
         if min(release_of(one, "nats-server: v") for one in programs) < _SYNCS_SINCE:
             return
-        self.unpromised = ""
+        self.unpromised, self.known_weaknesses = "", ()
         self._state_exceptions()
         if self.options.get("sync_interval", "always") == "always" and self.faults is Nats.faults:
             self.faults = System.faults

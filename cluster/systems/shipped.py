@@ -97,13 +97,13 @@ async def named_by_most(ask: Callable[[Node], Awaitable[str]], nodes: Sequence[N
     return mode([name for name in answers if name and isinstance(name, str)] or [""])
 
 
-def release_of(program: str | Sequence[str], before: str) -> tuple[int, int]:
+def release_of(program: str | Sequence[str], before: str) -> tuple[int, ...]:
     """Return the release that a program of this machine prints after the words `before`; (0, 0) if
     it is not here.
     """
     words = [program] if isinstance(program, str) else program
-    found = re.search(rf"{before}(\d+)\.(\d+)", _version(*words))
-    return (int(found[1]), int(found[2])) if found else (0, 0)
+    found = re.search(rf"{before}(\d+(?:\.\d+)+)", _version(*words))
+    return tuple(map(int, found[1].split("."))) if found else (0, 0)
 
 
 @cache

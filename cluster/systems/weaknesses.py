@@ -39,6 +39,11 @@ ZOOKEEPER_FIRST_SNAPSHOT: Final = Weakness(
     "ZooKeeper never syncs the snapshot of its first start, and does not start if a power loss "
     "soon afterwards has taken it; any other loss of all snapshots has the same signature",
 )
+NATS_UNSYNCED_LOG: Final = Weakness(
+    r"; after: .*a power loss",
+    "NATS before 2.10.23 does not sync its Raft log, even with sync_interval=always (nats-server "
+    "#6041); any other loss after a power loss has the same signature",
+)
 OF_ETCD: Final = (
     Weakness(
         r"failed to find local ID",

@@ -15,6 +15,8 @@ _BY_ITSELF: Final = ("error", "halt")
 _SIGNALLED: Final = 128
 """Shells and Docker add this to the number of the signal that has ended a program."""
 _SIGNALS: Final = {4: "SIGILL", 6: "SIGABRT", 7: "SIGBUS", 8: "SIGFPE", 9: "SIGKILL", 11: "SIGSEGV"}
+CRASH_SIGNALS: Final = ("SIGILL", "SIGBUS", "SIGFPE", "SIGSEGV")
+"""No program ends so on purpose. SIGABRT is how an uncaught exception ends one in C++."""
 
 
 def signal_of(ending: Stopped) -> str:

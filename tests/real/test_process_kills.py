@@ -8,6 +8,7 @@ import pytest
 from hosts_lab import logged, on_hosts
 from simulator_lab import python, simulated, start
 
+import reprise
 from cluster.systems.system import System
 from cluster.trace import ExitExcused, Started
 from cluster.worlds.hosts.simulator.fixed_world import RUN
@@ -86,3 +87,36 @@ async def error_at_an_exit(hosts):
 def test_an_error_in_the_handling_of_an_exit_ends_the_run():
     """Otherwise the exit would be missing from a run that passes."""
     assert simulated(error_at_an_exit) == "raised"
+
+
+GIVES_UP = """
+import docker_lab
+from memory_system import InMemory
+
+class GivesUp(InMemory):
+    nodes, may_exit, image = 1, False, docker_lab.image()
+
+    def command(self, node):
+        once = 'test -e ran && exec sleep 600; touch ran; sleep 5; echo "no ledger"; exit 3'
+        return ["sh", "-c", once]
+"""
+
+
+@pytest.mark.long("variants")
+def test_an_exit_of_a_container_just_before_a_kill_is_its_own(tmp_path, require):
+    """Docker tells the exit code only after the kill has begun."""
+    require("docker", "runs the node")
+    (system := tmp_path / "gives_up.py").write_text(GIVES_UP)
+    steps = ["await-log n1 'no ledger'", "sleep 30", "kill n1", "await-calm"]
+    fault = {"f": "episode", "when": {"kind": "at", "time_s": 0.1}, "value": {"steps": steps}}
+
+    result = reprise.run(
+        "register",
+        system=str(system),
+        world="docker",
+        faults=[fault],
+        time_limit_s=1.0,
+        store=tmp_path,
+    )
+
+    assert "ended with exit code 3" in result.findings[0]["what"]

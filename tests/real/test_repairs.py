@@ -194,16 +194,31 @@ def test_the_script_of_a_worker_tells_whether_a_traceback_has_ended_it(end, mess
     assert (result.facts.get("exits_during_outages", 0) > 1) is (not messages)
 
 
-def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):
-    """The worker outlives the outage, and takes eight seconds to sign off."""
+def outlives_an_outage(tmp_path, delay_s, last_words):
+    """Run a worker that exits so long after its database is back."""
     waits = "until redis-cli -h {db-1} ping; do sleep 0.1; done 2>/dev/null"
-    script = f"{WORKS} 2>/dev/null; {waits}; sleep 8; echo stopped with 17 jobs left; exit 1"
+    script = f"{WORKS} 2>/dev/null; {waits}; sleep {delay_s}; echo {last_words}; exit 1"
+    return application(tmp_path, script, ["kill db-1", "sleep 300", "restore db-1", "sleep 9500"])
 
-    result = application(tmp_path, script, ["kill db-1", "sleep 300", "restore db-1", "sleep 9500"])
+
+def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):
+    """The worker takes half a second to sign off."""
+    result = outlives_an_outage(tmp_path, 0.5, "stopped with 17 jobs left")
     print_summary(result.data)
 
     assert result.valid is True
     assert "1 of worker: stopped with N jobs left" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("last_words", "valid"), [("the ledger is wrong", False), ("lost the connection", True)]
+)
+def test_an_exit_long_after_an_outage_must_tell_of_that(tmp_path, last_words, valid):
+    """The system has served for seconds, but an idle connection may still be a dead one."""
+    result = outlives_an_outage(tmp_path, 8, last_words)
+
+    assert result.valid is valid
+    assert [found["message"] for found in result.findings] == ([] if valid else [last_words])
 
 
 @pytest.mark.long("variants")

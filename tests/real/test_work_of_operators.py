@@ -139,17 +139,26 @@ def test_a_node_that_must_refuse_a_wiped_disk_may_not_go_on(tmp_path):
     assert "must refuse a wiped disk, but still ran" in found["what"]
 
 
-def test_a_join_is_finished_only_when_its_second_step_has_worked(tmp_path):
-    """That is tried again, and a node that is never promoted does not serve again."""
-    lines = ["def promote_member(self, node, members): raise OSError('it is behind')"]
+@pytest.mark.long("variants", gate=["promote_member"])
+@pytest.mark.parametrize("hook", ["remove_member", "add_member", "promote_member"])
+def test_a_hook_for_members_that_keeps_failing_ends_the_run_with_one_line(tmp_path, hook):
+    """It is tried again until the recovery timeout, and the store is not blamed."""
+    system = subclass(tmp_path, f"def {hook}(self, node, members): raise OSError('no such tool')")
     steps = ["remove n3", "await-calm"]
 
-    result = exact(
-        tmp_path, subclass(tmp_path, *lines), value={"steps": steps}, recovery_timeout_s=3
-    )
+    with pytest.raises(HarnessError, match=f"n3: {hook} fails: no such tool; see whether"):
+        exact(tmp_path, system, value={"steps": steps}, recovery_timeout_s=3)
 
-    what = result.data["checkers"]["rejoin"]["evidence"][0]["what"]
-    assert what.endswith("promote_member fails: it is behind")
+
+@pytest.mark.long("systems")
+def test_a_member_of_etcd_that_was_replaced_refuses_a_wiped_disk_too(tmp_path, require):
+    """It does so in other words."""
+    require("etcd", "is the store")
+    steps = ["await-writes 5", "kill n2", "remove n2", "await-calm", "await-agreement", "wipe n2"]
+
+    result = exact(tmp_path, "etcd", value={"steps": steps}, world="local")
+
+    assert (result.valid, result.facts["wipes_refused"]) == (True, 1)
 
 
 def test_an_exact_upgrade_needs_no_keys(tmp_path):

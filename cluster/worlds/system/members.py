@@ -2,17 +2,21 @@
 
 A call of a hook that fails may still have taken effect. So each is repeated until it succeeds,
 whatever faults come meanwhile, and a disk is wiped only once the cluster has let go of its node.
+If it keeps failing in a cluster that works, the run ends with an error: only the user can tell a
+wrong hook from a wrong store.
 """
 
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
 from cluster.rules import Rules
 from cluster.systems.system import System
+from cluster.trace import Stopped
 from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.system.faults import HostFaults
 from cluster.worlds.system.hooks import try_hook
@@ -33,6 +37,8 @@ class Members(HostFaults):
         self._change: asyncio.Event | None = None
         """While a node leaves, is out or joins: set once it is wanted back."""
         self._changing = ""
+        self._first_call_ns = 0
+        """CLOCK_MONOTONIC at which the newest hook was first called."""
 
     async def remove_member(self, node: str, timeout_ns: int) -> bool:
         """See `MemberChanges`."""
@@ -50,6 +56,17 @@ class Members(HostFaults):
         if self._change is not None and self._changing in nodes:
             self._change.set()
         await super().launch([one for one in nodes if not self._slots[one].is_out], **changes)
+
+    def _is_hooks_failure(self, slot: NodeSlot) -> bool:
+        """Return whether a hook is all that keeps a node from serving: clients were served since
+        its first call, and no node has failed.
+        """
+        since_ns = self._first_call_ns
+        serves = any(other.succeeded_ns > since_ns for other in self._slots.values())
+        has_exits = any(
+            isinstance(event, Stopped) and event.cause == "error" for event in self._trace
+        )
+        return bool(slot.changing) and serves and not has_exits
 
     async def _leave_and_join(
         self, slot: NodeSlot, has_left: asyncio.Event, wanted: asyncio.Event
@@ -79,7 +96,7 @@ class Members(HostFaults):
     async def _until_done(self, hook: Callable[..., Any], slot: NodeSlot) -> None:
         """Call `hook` with the other nodes that run, each time with another one first."""
         name, turn = hook.__name__.lstrip("_"), 0
-        slot.changing = f"{name} has not returned"
+        slot.changing, self._first_call_ns = f"{name} has not returned", time.monotonic_ns()
         while True:
             others = [one for one in self._running_nodes(slot.node.service) if one is not slot.node]
             if others:

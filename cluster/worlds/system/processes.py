@@ -12,7 +12,7 @@ from abc import abstractmethod
 from collections.abc import Mapping, Sequence
 from functools import partial
 from textwrap import shorten
-from typing import Any, cast
+from typing import Any, Protocol, cast, runtime_checkable
 
 import msgspec
 
@@ -51,6 +51,20 @@ IN_ORDER_WAIT_S = 3.0
 """The least time for which the restart of a system with `in_order` waits for a node."""
 _AFTER_SETUP_NS = 1_000_000_000
 """How long a job may take to end after its ``setup_complete`` has let the load begin."""
+
+
+@runtime_checkable
+class TellsExitsLate(Protocol):
+    """A host that needs some tenths of a second to learn an exit code."""
+
+    async def await_past_exit(self) -> None:
+        """If the program has ended already, wait until that has been reported."""
+
+
+async def notice_exit(slot: NodeSlot) -> None:
+    """Call this before a node is stopped, or an exit of its own would be put down to that."""
+    if isinstance(slot.host, TellsExitsLate):
+        await slot.host.await_past_exit()
 
 
 class NodeProcesses(FaultTimeline):
@@ -323,6 +337,7 @@ class NodeProcesses(FaultTimeline):
         slot = self._slots[node]
         await self.resume(node)
         async with slot.turn:
+            await notice_exit(slot)
             slot.intent = "stop"
             if slot.running:
                 self._fault("clean-stop", node)
@@ -341,6 +356,7 @@ class NodeProcesses(FaultTimeline):
 
     async def _stop(self, slot: NodeSlot, intent: str) -> None:
         async with slot.turn:
+            await notice_exit(slot)
             slot.intent = intent  # also if it has just ended by itself: it must stay down now
             if intent == "power":
                 await slot.host.lose_power()

@@ -1,6 +1,6 @@
-"""What follows when a node ends by itself: it is excused if it has run during an outage of a node
-that it needs or has lost one of its processes, and repaired if it refuses to start for an accepted
-cause.
+"""What follows when a node ends by itself: it is excused if it has not got over an outage of a node
+that it needs or the loss of one of its processes, and repaired if it refuses to start for an
+accepted cause.
 
 This module watches and acts. `ExitRules` decide, and the trace gets both for the checkers.
 """
@@ -8,6 +8,7 @@ This module watches and acts. `ExitRules` decide, and the trace gets both for th
 from __future__ import annotations
 
 import asyncio
+import signal
 import time
 from collections.abc import Mapping, Sequence
 from math import inf
@@ -20,11 +21,13 @@ from cluster.systems.caught_at_top import mark_caught
 from cluster.systems.compose.deployment import Container
 from cluster.systems.dependency import Dependency
 from cluster.systems.last_words import failure_after_outage
+from cluster.systems.services import has_client
 from cluster.systems.system import Service, System
 from cluster.trace import Event, ExitExcused, Fault, Repaired, Stopped
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.log_tail import failure_in, log_tail
 from cluster.worlds.system import readiness
+from cluster.worlds.system.excuses import REACTION_NS, Outage, still_excuse
 from cluster.worlds.system.hooks import try_hook
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.members import Members
@@ -35,8 +38,7 @@ from cluster.worlds.world import DiskCrash, DiskFault
 
 REPAIRS_MAX: Final = 3
 """How often in a row a node is repaired in vain."""
-_REACTION_NS: Final = 1_000_000_000
-"""A node that has lost a process may seem ready for so long, and only then restart the others."""
+_KILLED: Final = (-signal.SIGKILL, SIGNALLED + signal.SIGKILL)
 _OUTPUT_BYTES: Final = 1 << 18
 """How much of the end of a log is read to learn why a process has ended."""
 
@@ -94,11 +96,13 @@ class Recovery(Members):
         self._repaired_ns = 0
         self._away: set[str] = set()
         """The needed nodes that have not been ready since a fault or an exit."""
-        self._back_ns: dict[str, int] = {}
-        """CLOCK_MONOTONIC at which each needed node last returned."""
+        self._outages: dict[str, list[Outage]] = {node: [] for node in nodes}
+        """Those of each needed node that are over."""
+        self._noticed_bytes: dict[str, int] = {}
+        """Node -> the size of its log when it had had the time to notice its last outage."""
 
-    def _last_output(self, slot: NodeSlot) -> str:
-        output = log_tail(slot.host.log, slot.incarnations[-1].log_start, _OUTPUT_BYTES)
+    def _last_output(self, slot: NodeSlot, since: int = 0) -> str:
+        output = log_tail(slot.host.log, max(since, slot.incarnations[-1].log_start), _OUTPUT_BYTES)
         root = self._image_root(slot.node.name, slot.container) if slot.container else ""
         return mark_caught(output, lambda file: source_of_script(file, slot.container, root))
 
@@ -125,7 +129,8 @@ class Recovery(Members):
         missed = self._missed_by(slot)
         output = self._last_output(slot) if missed else ""
         was_struck = ending.node in missed
-        if missed and rules.may_excuse(ending, output, self._trace, was_struck=was_struck):
+        is_explained = bool(missed) and not self._has_got_over(slot, ending, output)
+        if is_explained and rules.may_excuse(ending, output, self._trace, was_struck=was_struck):
             slot.failed_starts = 0
             self._record(
                 ExitExcused(node=ending.node, incarnation=ending.incarnation, needed=missed[0])
@@ -138,6 +143,8 @@ class Recovery(Members):
 
     def _fault(self, action: str, target: str) -> Fault:
         fault = super()._fault(action, target)
+        if action == "kill-process":
+            self.spawn(self._mark_logs([target], time.monotonic_ns() + REACTION_NS))
         if (rules := self.exit_rules) and rules.needs:
             for node in self.nodes:
                 loses_connections = action == "kill-process" and node == target
@@ -149,38 +156,67 @@ class Recovery(Members):
         is_needed = any(node in needed for needed in rules.needs.values())
         if is_needed and node not in self._away and not self._closing:
             self._away.add(node)
-            self.spawn(self._await_return(self._slots[node], rules))
+            self.spawn(self._await_return(self._slots[node], rules, time.monotonic_ns()))
 
-    async def _await_return(self, slot: NodeSlot, rules: ExitRules) -> None:
-        node = slot.node.name
+    async def _await_return(self, slot: NodeSlot, rules: ExitRules, began_ns: int) -> None:
+        node, life = slot.node.name, slot.life()
 
         def is_calm() -> bool:
-            is_whole = self.running(node) and not _has_lost_process(slot, _REACTION_NS)
+            # A node that has lost a process may seem ready, and only then restart the others.
+            is_whole = self.running(node) and not _has_lost_process(slot, REACTION_NS)
             return is_whole and not rules.is_disturbed(node, self._trace)
 
         while not self._closing:
             # The next fault may strike while the ready check is under way.
             if is_calm() and not await readiness.not_ready(self.system, [slot]) and is_calm():
                 self._away.remove(node)
-                self._back_ns[node] = time.monotonic_ns()
+                outage = Outage(began_ns, time.monotonic_ns(), has_killed=slot.life() != life)
+                self._outages[node].append(outage)
+                users = [user for user, needed in rules.needs.items() if node in needed]
+                await self._mark_logs(users, outage.noticed_ns)
                 return
             await asyncio.sleep(readiness.READY_INTERVAL_S)
+
+    async def _mark_logs(self, nodes: Sequence[str], at_ns: int) -> None:
+        await asyncio.sleep((at_ns - time.monotonic_ns()) / 1e9)
+        self._noticed_bytes |= {node: self._slots[node].log_end() for node in nodes}
 
     def _missed_by(self, slot: NodeSlot) -> list[str]:
         if _has_lost_process(slot, inf):
             return [slot.node.name]
-        needed = self.exit_rules.needs.get(slot.node.name, ()) if self.exit_rules else ()
-        return [node for node in needed if self._has_missed(slot, node)]
+        return [
+            node
+            for node in self._needed_by(slot)
+            if self._is_away(node) or self._outages_in_life(slot, node)
+        ]
 
-    def _has_missed(self, slot: NodeSlot, node: str) -> bool:
-        """Return whether the process of `slot` has run during an outage of `node`."""
-        needed = self._slots[node]
-        if needed.is_done:
+    def _needed_by(self, slot: NodeSlot) -> list[str]:
+        needed = self.exit_rules.needs.get(slot.node.name, ()) if self.exit_rules else ()
+        return [node for node in needed if not self._slots[node].is_done]
+
+    def _is_away(self, node: str) -> bool:
+        """The application may notice a kill before we hear of the end of that process."""
+        slot = self._slots[node]
+        return node in self._away or bool(slot.intent) or slot.host.killed_by is not None
+
+    def _outages_in_life(self, slot: NodeSlot, node: str) -> list[Outage]:
+        return [outage for outage in self._outages[node] if slot.began_ns <= outage.ended_ns]
+
+    def _has_got_over(self, slot: NodeSlot, ending: Stopped, output: str) -> bool:
+        """Return whether all that the process of `slot` has missed is too long ago."""
+        needed, lost_ns = self._needed_by(slot), slot.incarnations[-1].lost_process_ns
+        # A wrapper passes on the signal of its child, whenever it comes to wait for that.
+        if any(map(self._is_away, needed)) or ending.exit_code in _KILLED:
             return False
-        # The application may notice a kill before we hear of the end of that process.
-        if node in self._away or needed.intent or needed.host.killed_by is not None:
-            return True
-        return slot.began_ns <= self._back_ns.get(node, 0)
+        outages = [outage for node in needed for outage in self._outages_in_life(slot, node)]
+        if lost_ns is not None:
+            outages.append(Outage(lost_ns, lost_ns, has_killed=True))
+        # No client talks to a worker, so only the system as a whole can serve again.
+        witnesses = [slot] if has_client(type(slot.service)) else self._slots.values()
+        served_ns = max(witness.succeeded_ns for witness in witnesses)
+        since = self._noticed_bytes.get(ending.node, 0)
+        last_output = self._last_output(slot, since).strip() or output
+        return not still_excuse(outages, served_ns, last_output, of_child=lost_ns is not None)
 
     # -- repairs -----------------------------------------------------------------------------------
 

@@ -63,6 +63,7 @@ from cluster.worlds.system.node import LOG_READ_BYTES, NodeSlot, matches
 from cluster.worlds.system.open_connections import views_of
 from cluster.worlds.system.port_history import PortHistory
 from cluster.worlds.system.preparation import make_slots, prepare
+from cluster.worlds.system.processes import notice_exit
 from cluster.worlds.system.programs import program_versions, service_versions
 from cluster.worlds.system.recovery import ExitRules
 
@@ -249,6 +250,8 @@ class SystemWorld(Backups):
             leadership.end()
         async with ending_nodes():
             for slot in self._slots.values():
+                await notice_exit(slot)
+            for slot in self._slots.values():
                 async with slot.turn:
                     slot.intent = slot.intent or "stop"
                     await slot.host.kill()
@@ -321,8 +324,12 @@ class SystemWorld(Backups):
         return repairs_ns + slow_ns + readiness.grace_ns(limit_ns, load_per_core(), self._trace)
 
     def give_up(self, nodes: Iterable[str]) -> None:
-        for node in nodes:
-            self._slots[node].came_late = True
+        late = [self._slots[node] for node in nodes]
+        for slot in late:
+            slot.came_late = True
+        if len(late) == 1 and self._is_hooks_failure(late[0]):
+            name, error = late[0].node.name, late[0].changing
+            self.end_early(WorldFailed(f"{name}: {error}; see whether that works by hand"))
 
     def is_given_up(self, node: str) -> bool:
         """See `nemesis.ready.ReadyChecks`."""

@@ -17,12 +17,10 @@ from cluster.systems.system import System
 from cluster.trace import Event, Stopped
 from commands.campaign.systems.resolved_run import ResolvedRun
 from harness.checkers.acceptance import Acceptance
-from harness.checkers.exits import signal_of
+from harness.checkers.exits import CRASH_SIGNALS, signal_of
 from harness.checkers.run import paired_faults
 from harness.checkers.run.rejoin import broken_at
 
-_CRASHES: Final = ("SIGILL", "SIGBUS", "SIGFPE", "SIGSEGV")
-"""Not SIGABRT: that is how an uncaught exception ends a program in C++."""
 _TRAPS: Final = (-5, 133, -31, 159)
 """The exit codes of SIGTRAP and SIGSYS, directly and through a shell."""
 
@@ -48,7 +46,11 @@ def acceptance_of(run: ResolvedRun) -> Acceptance:
     """Return what `run` accepts, and which weaknesses its nodes are known for."""
     system = run.system
     kinds = {node: kind_of(system, service_of(node)) for node in run.nodes}
-    weaknesses = {node: kind.known_weaknesses for node, kind in kinds.items()}
+    # The system itself knows which releases it runs.
+    weaknesses = {
+        node: (system if service_of(node) == OWN else kind).known_weaknesses
+        for node, kind in kinds.items()
+    }
     of_stores = {store: weaknesses[nodes[0]] for store, nodes in stores_of(system).items()}
     return Acceptance(
         run.scenario.accept,
@@ -78,7 +80,7 @@ class RulesOfRun:
         self, ending: Stopped, output: str, trace: Sequence[Event], *, was_struck: bool = False
     ) -> bool:
         """See `ExitRules`."""
-        if signal_of(ending) in _CRASHES or reports_corruption(output):
+        if signal_of(ending) in CRASH_SIGNALS or reports_corruption(output):
             return False
         if not gives_up(ending, output, was_struck=was_struck):
             return False

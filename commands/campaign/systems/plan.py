@@ -29,7 +29,6 @@ from commands.campaign.systems.options import BURST, OF_RUNS
 from commands.campaign.systems.replication import replication_checkers
 from commands.campaign.systems.resolved_run import ResolvedRun
 from commands.campaign.systems.services import (
-    all_may_exit,
     excusing_exits,
     port_advice,
     with_port_advice,
@@ -378,7 +377,7 @@ def _load_of_stores(
         own_threads = StoreThreads(store, range(len(asked), len(asked) + load.threads), threads)
         parts.append(StoreLoad(own_threads, stores[store], load.workload))
         asked += islice(cycle(stores[store]), load.threads)
-    of_nodes = [checker.name for checker in node_checkers(RecoveryLimits(0, 0), may_exit=False)]
+    of_nodes = [checker.name for checker in node_checkers(RecoveryLimits(0, 0))]
     drawn = ChainMap(*(load.drawn for load in loads.values()))
     return _Load(
         workload=side_by_side(parts, burst, [*of_nodes, WrongAnswers.name]),
@@ -440,7 +439,6 @@ def _load(
         entry.make_for_system(options),
         variant,
         promise=promise,
-        may_exit=all_may_exit(system),
         timeout_ns=timeouts,
         first_start_ns=0,
         nodes=asked,
@@ -475,7 +473,7 @@ def _command_load(
     drawn = entry.swarm(tape.stream("plan"), {**scenario.options, **given})
     is_calm = scenario.nemesis == [NO_NEMESIS] and not scenario.faults
     workload = entry.make(drawn | given | {"is_calm": is_calm})
-    of_nodes = node_checkers(limits, may_exit=all_may_exit(system))
+    of_nodes = node_checkers(limits)
     checkers = (*workload.checkers, *of_nodes)
     workload = msgspec.structs.replace(workload, checkers=checkers)
     return _Load(workload=workload, threads=threads + 1, drawn=drawn, promises={}, aside=())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -11,6 +11,7 @@ import msgspec
 
 from cluster.node_names import OWN, service_of
 from cluster.systems.compose.deployment import containers_of
+from cluster.systems.last_words import tells_of_bug
 from cluster.systems.services import (
     all_nodes,
     has_client,
@@ -22,10 +23,12 @@ from cluster.systems.services import (
     without_a_leader,
 )
 from cluster.systems.system import Service, System
+from cluster.trace import Event, Stopped
 from cluster.worlds.errors import WorldFailed
 from commands.campaign.systems.fault_choice import VERB_OF_NEMESIS
 from commands.campaign.systems.resolved_run import ResolvedRun
 from harness.checkers.checker import Checker, Run, Verdict
+from harness.checkers.exits import CRASH_SIGNALS, signal_of
 from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.stats import Stats
 from harness.checkers.run.unexpected_exits import UnexpectedExits
@@ -146,36 +149,39 @@ def further_scopes(system: System, own: Scope) -> Iterator[Scope]:
             )
 
 
-class _ForSomeNodes:
-    """Lets a checker see only the events of `nodes`."""
+class _AllowingExits:
+    """Shows a checker the exits of `nodes` as clean stops, unless they are crashes."""
 
-    def __init__(self, checker: Checker, nodes: Sequence[str]) -> None:
-        self.name, self._checker, self._nodes = checker.name, checker, {"", *nodes}
+    def __init__(self, checker: Checker, nodes: Collection[str]) -> None:
+        self.name, self._checker, self._nodes = checker.name, checker, nodes
         self.traits = traits_of(checker)
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
-        trace = [event for event in run.trace if event.node in self._nodes]
+        trace = [
+            msgspec.structs.replace(event, cause="stop") if self._is_allowed(event) else event
+            for event in run.trace
+        ]
         return self._checker.check(msgspec.structs.replace(run, trace=trace))
 
-
-def all_may_exit(system: System) -> bool:
-    """Return whether the programs of all services may end by themselves."""
-    return system.may_exit and all(kind.may_exit for kind in services_of(system).values())
+    def _is_allowed(self, event: Event) -> bool:
+        if not (isinstance(event, Stopped) and event.cause == "error"):
+            return False
+        is_crash = signal_of(event) in CRASH_SIGNALS or tells_of_bug(event.message)
+        return event.node in self._nodes and not is_crash
 
 
 def excusing_exits(checkers: Sequence[Checker], system: System, own: int) -> tuple[Checker, ...]:
-    """Return `checkers`, of which that of exits leaves out the services with `may_exit`."""
-    nodes = all_nodes(system, own)
-    may_exit = {name: kind_of(system, name).may_exit for name in services_of(system)}
-    may_exit[OWN] = system.may_exit
-    steady = [node for node in nodes if not may_exit[service_of(node)]]
-    if len(steady) == len(nodes):
-        return tuple(checkers)
+    """Return `checkers`, of which that of exits allows those of the services with `may_exit`."""
+    free = [node for node in all_nodes(system, own) if _may_exit(system, service_of(node))]
     return tuple(
-        _ForSomeNodes(checker, steady) if _checks_exits(checker) else checker
+        _AllowingExits(checker, free) if free and _checks_exits(checker) else checker
         for checker in checkers
     )
+
+
+def _may_exit(system: System, service: str) -> bool:
+    return system.may_exit if service == OWN else kind_of(system, service).may_exit
 
 
 def _checks_exits(checker: Checker) -> bool:

@@ -4,8 +4,10 @@ import msgspec
 import numpy as np
 import pytest
 from cheating_store import Store, run_store
+from memory_system import InMemory
 
 import reprise
+from commands.campaign.systems.services import excusing_exits
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.composition import compose_checkers
 from harness.checkers.evidence import finding, obstructed, untested
@@ -41,10 +43,10 @@ def judged(*checkers, run=RUN, errors=0):
     return results(judge(compose_checkers(checkers), run, stimuli={}, harness_facts=facts))
 
 
-def on_a_system(*checkers, may_exit=False):
+def on_a_system(*checkers):
     own = reprise.Workload(name="own", generator=None, checkers=checkers)
     rest = {"promise": "", "timeout_ns": 1, "first_start_ns": 0, "nodes": 1}
-    return on_system(own, ANY_METHODS, may_exit=may_exit, clients=Clients(), **rest)[0].checkers
+    return on_system(own, ANY_METHODS, clients=Clients(), **rest)[0].checkers
 
 
 @pytest.mark.parametrize("name", [*(one.name for one in on_a_system()), "harness", "stimuli"])
@@ -58,7 +60,9 @@ def test_a_users_checker_with_one_of_our_names_is_heard_beside_ours(name):
 
 def test_a_system_that_may_exit_keeps_a_users_checker_called_errors():
     """Only our own steps aside."""
-    assert judged(*on_a_system(Says("errors", BROKEN), may_exit=True)).valid is False
+    checkers = excusing_exits(on_a_system(Says("errors", BROKEN)), InMemory(), 1)
+
+    assert judged(*checkers).valid is False
 
 
 def test_checkers_of_one_name_keep_their_verdicts_and_their_facts():

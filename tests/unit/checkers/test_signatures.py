@@ -4,12 +4,14 @@ import io
 
 import pytest
 from cheating_store import Data, Store, run_store
+from memory_system import InMemory
 from msgspec.structs import replace
 
 from cluster.systems.system import System
 from cluster.trace import Logged, Stopped
 from cluster.worlds.system.log_search import find_matches, first_of_each_error
 from cluster.worlds.system.node import started
+from commands.campaign.systems.services import excusing_exits
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, capped, finding
 from harness.checkers.traits import Traits
@@ -60,7 +62,9 @@ def judged(trace, *more, behind=(), may_exit=False):
     wait = Operation(process=NEMESIS, type="info", f="catch-up", time_ns=END_NS)
     history = [wait, replace(wait, value={"behind": dict.fromkeys(behind, "it is down")})]
     run = Run(nodes=("n1", "db"), history=history, trace=[*trace], options={}, final_state={})
-    checkers = [*node_checkers(RecoveryLimits(1, 1), may_exit=may_exit), *more]
+    checkers = [*node_checkers(RecoveryLimits(1, 1)), *more]
+    if may_exit:
+        checkers = excusing_exits(checkers, InMemory(), 1)
     return results(judge(checkers, run, stimuli={}, harness_facts={}))
 
 

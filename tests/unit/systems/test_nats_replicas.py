@@ -7,6 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from cluster.systems.nats import Client, Nats
+from cluster.weakness import known_as
 from commands.campaign.systems.options import system_with_options
 from harness.scenario import Scenario
 
@@ -26,7 +27,8 @@ def system_with(folder, releases, *, world="local", kind=Nats, **options):
     ("releases", "how", "exception"),
     [
         ("2.11.2", {}, ""),
-        ("2.10.0", {"world": "sim"}, ""),
+        ("2.10.23", {"world": "sim"}, ""),
+        ("2.10.7", {}, "before 2.10.23"),
         ("2.9.10", {}, "before 2.10"),
         ("2.9.10 2.11.2", {}, "before 2.10"),
         ("2.11.2", {"world": "docker"}, "before 2.10"),
@@ -41,6 +43,8 @@ def test_it_loses_power_exactly_where_it_promises_to_survive_that(
 
     assert ("power" in system.faults) is ("exceeds" not in system.source) is (not exception)
     assert exception in system.source
+    is_known = known_as("set: lost; after: a power loss", system.known_weaknesses)
+    assert bool(is_known) is exception.startswith("before")
 
 
 def test_a_subclass_keeps_the_faults_that_it_names(tmp_path):

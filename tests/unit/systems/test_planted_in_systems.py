@@ -92,7 +92,6 @@ def judged(world: Nodes, *, hopeless: bool = False) -> dict[str, Verdict]:
         WORKLOADS["register"].make({"keys": 1, "read_percent": 1, "cas_percent": 0}),
         variant_for("register", METHODS),
         promise="linearizable",
-        may_exit=False,
         timeout_ns=timeouts,
         first_start_ns=0,
         nodes=3,

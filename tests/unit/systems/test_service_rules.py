@@ -141,15 +141,19 @@ def test_a_majority_is_one_of_a_service() -> None:
 
 
 def test_only_a_service_that_says_so_may_exit() -> None:
-    """The exit of an own node stays a finding."""
+    """The exit of an own node stays a finding, and so does a crash."""
     [checker] = excusing_exits([UnexpectedExits()], system_with("may_exit = true"), 2)
 
-    def verdict(node: str) -> object:
-        trace = [Stopped(node=node, incarnation=1, cause="error", exit_code=1)]
+    def verdict(node: str, exit_code: int = 1, message: str = "no quorum") -> object:
+        trace = [
+            Stopped(node=node, incarnation=1, cause="error", exit_code=exit_code, message=message)
+        ]
         run = Run(nodes=NODES, history=[], trace=trace, options={}, final_state={})
         return checker.check(run).valid
 
     assert (verdict("etcd-1"), verdict("n1")) == (True, False)
+    assert verdict("etcd-1", exit_code=-11) is False
+    assert verdict("etcd-1", message="KeyError: 'job'") is False
 
 
 def test_results_name_each_service_with_its_nodes() -> None:

@@ -17,7 +17,7 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.docker.cleanup import labels
 from cluster.worlds.hosts.docker.engine_paths import EnginePaths
 from cluster.worlds.hosts.docker.system_program import ContainerProgram
-from cluster.worlds.hosts.docker.waits import waiting_for_docker
+from cluster.worlds.hosts.docker.waits import DAEMON_S, waiting_for_docker
 from cluster.worlds.hosts.namespaces.process import RunningProgram
 from cluster.worlds.hosts.namespaces.program_host import ProgramHost
 from cluster.worlds.linux.limits import GroupLimits, group_of
@@ -54,6 +54,11 @@ class ContainerHost(ProgramHost):
         super().__init__(name, address, **disk)
         self._place, self._changes = place, changes
         self._group: GroupLimits | None = None
+
+    async def await_past_exit(self) -> None:
+        """See `cluster.worlds.system.processes.TellsExitsLate`."""
+        if isinstance(self._program, ContainerProgram) and self._program.has_ended():
+            await self.wait(DAEMON_S)
 
     def _launch(
         self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool

@@ -110,6 +110,10 @@ class ContainerProgram(FollowedProgram):
         self._killed = True
         self._send(self.pid, signal.SIGKILL)
 
+    def has_ended(self) -> bool:
+        """Return whether its first process is gone, which the daemon tells only later."""
+        return not self.space or process_space(self.pid) != self.space
+
     def signal_command(self, number: int) -> None:
         """Send a signal to the first process alone."""
         self._send(self.pid, number)

@@ -1,0 +1,49 @@
+"""For how long an outage excuses the exit of a process that has run through it. Pure.
+
+A process may notice an outage late. But one that has served again has got over it, unless its last
+words tell of something that the outage can have left behind: a dead connection or a dead child.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from cluster.systems.last_words import is_about_outage, uncaught_in
+from cluster.telling_line import telling_line
+
+REACTION_NS: Final = 1_000_000_000
+"""How long a program may take to notice that a process is dead. A shorter stall breaks no
+connection that is idle.
+"""
+
+
+class Outage(NamedTuple):
+    """A time, by CLOCK_MONOTONIC, in which a needed node was away, or a child was killed."""
+
+    began_ns: int
+    ended_ns: int
+    has_killed: bool
+
+    @property
+    def noticed_ns(self) -> int:
+        """A program that backs off waits about as long again as the outage has lasted."""
+        least_ns = REACTION_NS if self.has_killed else 0
+        return self.ended_ns + max(self.ended_ns - self.began_ns, least_ns)
+
+    @property
+    def leaves_traces(self) -> bool:
+        return self.has_killed or self.ended_ns - self.began_ns >= REACTION_NS
+
+
+def still_excuse(
+    outages: Sequence[Outage], served_ns: int, last_output: str, *, of_child: bool
+) -> bool:
+    """Return whether `outages` explain the exit of a process. At `served_ns`, the last request
+    began that succeeded.
+    """
+    if any(served_ns <= outage.noticed_ns for outage in outages):
+        return True
+    errors = [error for uncaught in uncaught_in(last_output) for error in uncaught.errors]
+    tells_of_outage = is_about_outage(errors or [telling_line(last_output)], of_child=of_child)
+    return tells_of_outage and any(outage.leaves_traces for outage in outages)
