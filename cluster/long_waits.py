@@ -9,6 +9,8 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 LONG_S = 10.0
+WAIT_S_MAX = 14 * 24 * 3600
+"""The longest budget. A wait of Linux ends after 24 days at most, and some get extra time."""
 LAST_RESORTS: list[Callable[[], None]] = []
 """How this process exits if Ctrl-C cannot end a wait, as one in a library in C. A program that has
 only imported Reprise has none.

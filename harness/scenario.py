@@ -377,9 +377,14 @@ def check_values(scenario: Scenario) -> None:
 
 def _converted(raw: dict[str, Any]) -> Scenario:
     try:
-        return converted(raw, Scenario)
+        scenario = converted(raw, Scenario)
     except WrongValue as error:
         raise ScenarioError(str(error)) from None
+    if scenario.rate < 1 / SECONDS_MAX:  # the pause between two operations is a duration too
+        raise ScenarioError(
+            f"rate: {scenario.rate} is not allowed; allowed: {1 / SECONDS_MAX:.7f} or more"
+        )
+    return scenario
 
 
 def dump_scenario(scenario: Scenario) -> str:

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import click
 
+from cluster.long_waits import WAIT_S_MAX
 from harness.errors import UserMistake, allowed_names
 
 _SECONDS: Final = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "": 1.0}
@@ -35,7 +36,10 @@ class _Duration(click.ParamType[float]):
             self.fail(f"{value!r} is not a duration above zero", param, ctx)
         if match is None:
             self.fail(f"{value!r} is not a duration; write 90, 500ms, 10m or 1h", param, ctx)
-        return float(match[1]) * _SECONDS[match[2]]
+        seconds = float(match[1]) * _SECONDS[match[2]]
+        if seconds > WAIT_S_MAX:
+            self.fail(f"{value!r} is too long; write {WAIT_S_MAX // 3600}h at most", param, ctx)
+        return seconds
 
 
 class _List(click.ParamType[tuple[str, ...]]):
@@ -78,7 +82,7 @@ class _KeyValue(click.ParamType[tuple[str, Any]]):
 def _typed(text: str) -> Any:
     if text in {"true", "false"}:
         return text == "true"
-    if re.fullmatch(r"-?\d+", text):
+    if re.fullmatch(r"-?\d{1,100}", text):
         return int(text)
     if re.fullmatch(r"-?\d+\.\d+", text):
         return float(text)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import time
@@ -249,6 +250,27 @@ def test_a_replay_that_fails_in_another_way_says_so(tmp_path):
     words.write_text("a bad header")
     other = command("replay", cause["image"], folder=tmp_path)
     assert (other.returncode, "fails in another way" in other.stdout) == (2, True)
+
+
+def test_a_night_names_the_commit_after_which_an_exploration_fails(tmp_path):
+    """Its cause has no scenario, unlike that of a search."""
+    steps = f"run = 'sh load {{data}}', check = '{CHECK}', prepare = '{PREPARE}'"
+    plan = f"name = 'night'\n[[entries]]\nname = 'db'\nbudget = '1h'\nexplore = {{ {steps} }}\n"
+    (tmp_path / "plan.toml").write_text(plan)
+    git = ["git", "-C", tmp_path, "-c", "user.name=a", "-c", "user.email=a@example.org"]
+    subprocess.run([*git, "init", "-q"], check=True)
+
+    def night_after(subject, load):
+        (tmp_path / "load").write_text(load.replace("{data}", "$1"))
+        subprocess.run([*git, "add", "load", "plan.toml"], check=True)
+        subprocess.run([*git, "commit", "-qm", subject], check=True)
+        return command("nightly", "plan.toml", "--quiet", folder=tmp_path)
+
+    assert night_after("Add a store", RIGHT).returncode == 0
+    red = night_after("Answer early", EARLY)
+
+    assert red.returncode == 1, red.stderr
+    assert re.search(r"since then: \w+ Answer early", red.stdout)
 
 
 @pytest.mark.long("variants")

@@ -15,6 +15,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from cluster.long_waits import WAIT_S_MAX
+from cluster.systems.attributes import NODES_MAX
 from cluster.systems.compose.addresses import networks_of, shared_network, with_addresses
 from cluster.systems.compose.deployment import BUILT, Container, Deployment, Health, Mount
 from cluster.systems.compose.keys import (
@@ -38,8 +40,14 @@ _OF_THE_MACHINE = re.compile(r"/|(/var)?/run|/(dev|proc|sys|var/lib/docker)(/.*)
 
 def check(project: Keys) -> None:
     """Raise ValueError for a file that cannot run, whatever its images are."""
-    if not any(_nodes_of(name, project) for name in project["services"]):
+    containers = sum(max(0, _count_of(name, project)) for name in project["services"])
+    if not containers:
         raise ValueError("it has no services")
+    if containers > NODES_MAX:
+        raise ValueError(
+            f"it has {containers:,} containers, and a run has at most {NODES_MAX} nodes; "
+            "give fewer replicas, or leave services out"
+        )
     refuse_what_cannot_run(project)
     for name, service in project["services"].items():
         try:
@@ -101,9 +109,13 @@ def _in_order(services: Keys) -> list[str]:
     return sorted(services, key=lambda name: (depths[name], name))
 
 
-def _nodes_of(name: str, project: Keys) -> list[str]:
+def _count_of(name: str, project: Keys) -> int:
     service = project["services"].get(name, {"scale": 0})  # its profile is not active
-    count = int(service.get("scale", service.get("deploy", {}).get("replicas", 1)))
+    return int(service.get("scale", service.get("deploy", {}).get("replicas", 1)))
+
+
+def _nodes_of(name: str, project: Keys) -> list[str]:
+    count = _count_of(name, project)
     return [name] if count == 1 else [f"{name}-{number}" for number in range(1, count + 1)]
 
 
@@ -230,7 +242,7 @@ def _health(service: Keys, usual: Keys) -> Health | None:
     def seconds(key: str) -> float:
         parts = re.findall(r"([\d.]+)([a-zµ]+)", str(given.get(key, "")))
         written = sum(float(number) * _UNITS_S[unit] for number, unit in parts)
-        return written or of_image.get(key.title(), 0) / 1e9 or _HEALTH_S
+        return min(written or of_image.get(key.title(), 0) / 1e9 or _HEALTH_S, WAIT_S_MAX)
 
     shell = (usual.get("Shell") or ["/bin/sh", "-c"]) if kind == "CMD-SHELL" else []
     return Health(

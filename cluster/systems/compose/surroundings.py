@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 from zlib import crc32
 
+from cluster.systems.compose.bounds import check_bounds
 from cluster.systems.compose.keys import SETTINGS
 
 DOT_ENV = ".env"
@@ -25,6 +26,8 @@ _OVERRIDES = (
     *("docker-compose.override.yml", "docker-compose.override.yaml"),
 )
 """Compose reads the first of these that exists."""
+_SERVICES_MAX, _FILES_MAX = 500, 100
+"""Also those that do not run. Compose 1 needs minutes for thousands."""
 _OF_EACH_SHELL = ("HOME", "PATH", "PWD", "USER")
 _NAMED = re.compile(r"\$\{?([A-Za-z_]\w*)")
 _FILLED = re.compile(r"\$\$|\$(\w+)|\$\{(\w+)(?:(:?)([-?+])((?:[^{}]|\{[^{}]*\})*))?\}")
@@ -37,7 +40,10 @@ _ESCAPES = {"n": "\n", "r": "\r", "t": "\t", "$": "$$"}
 
 
 class Surroundings:
-    """Those of the compose file at `path`. Files that are missing or damaged count as empty."""
+    """Those of the compose file at `path`. Files that are missing or damaged count as empty.
+
+    Raises ValueError for files that are too large.
+    """
 
     def __init__(self, path: Path, *, as_up: bool = True) -> None:
         """For `as_up` see `cluster.systems.compose.loading.load_deployment`."""
@@ -113,6 +119,13 @@ class Surroundings:
             return
         self.parts.append(file)
         self._trees[file] = tree = _tree_of(text_of(file))
+        services = [tree.get("services") for tree in self._trees.values() if isinstance(tree, dict)]
+        names = {name for table in services if isinstance(table, dict) for name in table}
+        if len(names) > _SERVICES_MAX or len(self.parts) > _FILES_MAX:
+            raise ValueError(
+                f"it has more than {_SERVICES_MAX} services or {_FILES_MAX} files; "
+                "write a compose file with only those that are tested"
+            )
         folder = self.merged[0].parent if file in self.merged else file.parent
         self.names.update(_NAMED.findall(str(tree).replace("$$", "")))
         for key, value in _entries(tree):
@@ -189,6 +202,7 @@ def text_of(file: Path) -> str:
 def _tree_of(text: str) -> Any:
     import yaml  # noqa: PLC0415 - other systems start faster without it
 
+    check_bounds(text)
     try:
         return yaml.load(text, yaml.BaseLoader)  # noqa: S506 - it makes only strings
     except yaml.YAMLError:

@@ -190,7 +190,7 @@ class _ClientProgram:
             raise BrokenClientProgram(f"{self._name} ended: {self._reason()}")
         try:
             answer = json.loads(line)
-        except ValueError:
+        except (ValueError, RecursionError):
             answer = None
         if not isinstance(answer, dict):
             shown = masked_head(line, _SHOWN_BYTES).decode(errors="replace").strip()

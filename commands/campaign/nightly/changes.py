@@ -43,8 +43,8 @@ def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) ->
         return
     mask = secrets_around(Path(step.folder), kept=plan.keep_variables).mask()
     hunks: list[Hunk] = []
-    with suppress(HarnessError):  # an exploration has no such run, and an old one may not load
-        hunks = _hunks(cause, run, commits)
+    with suppress(HarnessError):  # an old run may not load, and an exploration has no scenario
+        hunks = _hunks(cause, run, commits) if step.scenarios else []
     more = {"commits": len(commits[_COMMITS_MAX:]), "changes": len(hunks[_HUNKS_MAX:])}
     remarks = [f"Further {what}: {count:,}." for what, count in more.items() if count]
     if dropped := commits_between(folder, step.commit.id, Commit(good)):

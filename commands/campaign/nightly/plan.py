@@ -29,6 +29,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
+from cluster.long_waits import WAIT_S_MAX
 from commands.campaign.project.extensions import files_in, register, register_named
 from commands.campaign.project.systems import absolute_paths, load_system
 from commands.campaign.subjects.catalogue import scenario_from_file, subject_of
@@ -320,4 +321,9 @@ def _seconds(text: str, key: str = "budget") -> float:
     match = re.fullmatch(r"(\d{1,9}(?:\.\d+)?)([smhd])", text)
     if match is None or float(match[1]) == 0:
         raise UserMistake(f"{key}: {text!r} is not a duration; write 90s, 4m or 1h")
-    return float(match[1]) * _SECONDS[match[2]]
+    seconds = float(match[1]) * _SECONDS[match[2]]
+    if seconds > WAIT_S_MAX and key != "keep":  # nothing waits for that one
+        raise UserMistake(
+            f"{key}: {text!r} is too long; write {WAIT_S_MAX // _SECONDS['d']:.0f}d at most"
+        )
+    return seconds

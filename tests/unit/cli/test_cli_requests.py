@@ -140,7 +140,7 @@ def test_unknown_names_are_refused(
     [
         (["--rate", "nan"], "rate: nan is not allowed; allowed: a number above 0"),
         (["--rate", "inf"], "rate: inf is not allowed; allowed: a number up to"),
-        (["--time-limit", "99999999h"], "time_limit_s: 359999996400.0 is not allowed"),
+        (["--rate", "1e-300"], "rate: 1e-300 is not allowed"),
         (["--concurrency", "9000n"], "concurrency: 45000 is not allowed"),
         (["-o", "heartbeat_ms=99999999"], "option heartbeat_ms: 99999999 is not allowed"),
         (["-o", f"interval_s=1{'0' * 30}.0"], "allowed: a number up to 10000000"),
