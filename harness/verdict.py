@@ -41,6 +41,7 @@ from harness.checkers.consequences import mark_consequences
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import finding_kinds, signed_causes
 from harness.checkers.run.circumstances import with_earlier_losses
+from harness.checkers.run.disk_differences import differences_in, doubted
 from harness.checkers.run.first_answers import FirstAnswers
 from harness.checkers.run.message_crashes import with_message_crashes
 from harness.checkers.run.repeated_errors import with_repeated_error
@@ -118,11 +119,13 @@ def judge(
     `harness_facts` and `harness_error` (the first error) come from the journal.
     """
     verdicts: dict[str, Verdict] = {HARNESS: _harness_verdict(harness_facts, harness_error)}
+    differences = differences_in(run.final_state)
     for checker in checkers:
         if checker.name in verdicts or checker.name in OWN:
             raise FactCollision(f"two checkers are called {checker.name!r}")
         verdict = with_earlier_losses(check_safely(checker, run), run.trace)
         verdict = with_repeated_error(verdict, traits_of(checker), run.trace)
+        verdict = doubted(checker.name, verdict, differences)
         verdict = annotate(verdict, traits_of(checker)) if annotate else verdict
         verdicts[checker.name] = with_message_crashes(verdict, run.history)
     if run.options.get("groups", 1) > 1:

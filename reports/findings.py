@@ -265,7 +265,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     if found.get("summary"):
         what, sentences = summary(found), [what.split(";", 1)[0].rstrip(":")]
     files, zeros = _lost_files(found, crashes, element, lines, context.trace)
-    unsynced = unsynced_sentence(files, mounted=not context.simulated)
+    unsynced = unsynced_sentence(files)
     if zeros:
         sentences.append(f"Before this, {zeros_phrase(zeros)}.")
     has_epochs = name_of(found.invariant) in _ABOUT_EPOCHS or not found.meaning

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.trace import Applied, Event, ReadAnswered, Stopped, WorkLost
-from harness.checkers.run.unused_disks import SYNCFS
 from harness.checkers.trace_views import once_per_trace
 from harness.history.operation import Operation
 from reports.wording import LOST_MAX
@@ -41,15 +40,12 @@ def crashes_between(since_ns: int, until_ns: int, trace: Sequence[Event]) -> Seq
     ][:_CRASHES_MAX]
 
 
-def unsynced_sentence(files: Sequence[str], *, mounted: bool) -> str:
-    """Return which files lost something with the power; ``""`` if none did. Only a `mounted` disk
-    misses syncfs.
-    """
+def unsynced_sentence(files: Sequence[str]) -> str:
+    """Return which files lost something with the power; ``""`` if none did."""
     if not files:
         return ""
     more = f" and {len(files) - LOST_MAX} more" if len(files) > LOST_MAX else ""
-    shown, limit = ", ".join(files[:LOST_MAX]) + more, f" ({SYNCFS})" if mounted else ""
-    return f"At the power loss, changes of {shown} were not fsynced{limit}."
+    return f"At the power loss, changes of {', '.join(files[:LOST_MAX])}{more} were not fsynced."
 
 
 def applied_together(event: Applied, trace: Sequence[Event]) -> int:

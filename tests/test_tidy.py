@@ -86,7 +86,12 @@ EDGES = {
     "cluster/worlds/disks/mounted/recorded_volume.py": "reads real files",
     "cluster/worlds/disks/mounted/stream.py": "writes a real file, with real times",
     "cluster/worlds/disks/crash_images/crash_states.py": "its random numbers have a given seed",
-    "cluster/worlds/disks/mounted/request_loop.py": "serves the requests of the kernel",
+    "cluster/worlds/disks/mounted/connection.py": "mounts, and reads the requests of the kernel",
+    "cluster/worlds/disks/mounted/requests.py": "serves these requests, with real times",
+    "cluster/worlds/disks/mounted/protocol.py": "encodes the names of real files",
+    "cluster/worlds/disks/mounted/kept_files.py": "real files",
+    "cluster/worlds/disks/extended_attributes.py": "real files",
+    "cluster/worlds/linux/held_calls.py": "filters the calls of a real process",
     "cluster/worlds/disks/mounted/control.py": "a socket and a thread beside FUSE's loop",
     "cluster/worlds/disks/mounted/crash_gate.py": (
         "holds a thread of FUSE until the harness releases it"
@@ -96,7 +101,7 @@ EDGES = {
     "cluster/worlds/disks/mounted/held_caller.py": "traces a real thread for a real time",
     "cluster/worlds/disks/mounted/held_changes.py": "waits at pipes for a real time",
     "cluster/worlds/disks/mounted/writeback.py": "a thread that syncs real mounts",
-    "cluster/worlds/disks/mounted/libfuse.py": "a variable chooses the library",
+    "cluster/worlds/disks/mounted/unseen_calls.py": "a thread that answers real calls",
     "cluster/worlds/disks/mounted/operations.py": "what FUSE calls",
     "cluster/worlds/disks/mounted/power_disk.py": "starts and ends a daemon",
     "cluster/worlds/disks/mounted/socket_name.py": (

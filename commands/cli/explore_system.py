@@ -41,7 +41,6 @@ from commands.cli.fitting import Block, Need, Verbatim, fitted
 from commands.cli.headline import headline
 from commands.cli.output import print_result
 from commands.cli.progress import progress, ticking
-from harness.checkers.run.unused_disks import SYNCFS
 from harness.errors import RunFailed, UserMistake
 from harness.records.crash_causes import Exploration
 from harness.scenario import Scenario
@@ -280,10 +279,7 @@ def _describe(
         lines.append(f"  not reached again: {missed}")
     if found.left_out:
         lines.append(f"  left out: {found.left_out} more; --crashes and --budget set the limits")
-    blocks = [Block(Need.ALWAYS, [verdict]), Block(Need.CONTEXT, lines), *_finding_blocks(found)]
-    if power and found.findings and not found.causes:
-        blocks.append(Block(Need.DETAIL, [f"  limit: {SYNCFS}"]))
-    return blocks
+    return [Block(Need.ALWAYS, [verdict]), Block(Need.CONTEXT, lines), *_finding_blocks(found)]
 
 
 def _finding_blocks(found: OperationCrashes) -> list[Block]:

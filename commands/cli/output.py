@@ -37,7 +37,7 @@ from harness.checkers.finding_order import alike
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.run.circumstances import UNSYNCED, ZEROS
 from harness.checkers.run.shared_data import DISTURBED
-from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
+from harness.checkers.run.unused_disks import NOT_FSYNCED
 from harness.history.shown import printable
 from harness.manual import with_installed_pages
 from harness.records.cause_groups import signature_of
@@ -159,7 +159,7 @@ def _blocks(summary: Summary, *, verbose: bool = False, all_runs: bool = False) 
         Block(Need.CONTEXT, _tested(summary) if is_failure else []),
         Block(Need.CONTEXT, _of_valid_seeds(summary, verbose=verbose)),
         Block(Need.CONTEXT, account_lines(summary) if has_account else []),
-        *(Block(Need.SETTING, [line]) for line in _promise(summary, card, verbose=verbose)),
+        *(Block(Need.SETTING, [line]) for line in _promise(summary, verbose=verbose)),
         Block(Need.SETTING, _counters(summary) if verbose else []),
         Block(Need.ALWAYS, [Verbatim(f"  report:    {summary.report}")]),
     ]
@@ -429,9 +429,7 @@ def _not_fsynced(files: Mapping[str, int]) -> list[str]:
     return [f"  changes that were not fsynced at a power loss: {shown}{more}"]
 
 
-def _promise(
-    summary: Summary, card: Card | None = None, *, verbose: bool = False, is_short: bool = False
-) -> list[str]:
+def _promise(summary: Summary, *, verbose: bool = False, is_short: bool = False) -> list[str]:
     """Return what a system was checked against, and the limits of any run. If it `is_short`, what
     follows from the system's description is left out.
     """
@@ -458,11 +456,6 @@ def _promise(
         *([f"  world:     {_SIMULATED}"] if summary.world == "sim" and not is_short else []),
         *_departures(summary),
         *([f"  limit:     {summary.may_not_repeat}"] if summary.may_not_repeat else []),
-        *(
-            [f"  limit:     {SYNCFS}"]
-            if _unsynced_files(summary, card) and summary.world != "sim"
-            else []
-        ),
         *(
             [f"  skipped:   {aside}: they examine the nodes of the reference cluster"]
             if aside

@@ -48,8 +48,6 @@ class SetUp:
     python: Path = Path("/usr/bin/python3")
     conda_version: str = ""
     resolution: str = "highest"
-    has_libfuse_2: bool = False
-    conda_libfuse: str = ""
     is_root: bool = True
 
 
@@ -57,8 +55,6 @@ SET_UPS = {
     "newest": SetUp(),
     "lowest": SetUp(resolution="lowest-direct"),
     "nobody": SetUp(is_root=False),
-    "libfuse3.10": SetUp(conda_libfuse="3.10.4"),  # the series of Ubuntu 22.04 and RHEL 9
-    "libfuse2": SetUp(has_libfuse_2=True),
     "conda-3.12": SetUp(conda_version="3.12"),
     "conda-3.14": SetUp(conda_version="3.14"),
     **{
@@ -124,15 +120,6 @@ def install(set_up: SetUp, top: Path, venv: Path) -> None:
     run(*installer, "-r", ROOT / "pyproject.toml", "--all-extras", *top.glob("*.whl"), cwd=top)
 
 
-def unpack_libfuse_2(folder: Path) -> Path:
-    """Return a folder with Debian's libfuse 2."""
-    run("apt-get", "download", "libfuse2", cwd=folder)
-    run("dpkg-deb", "-x", *folder.glob("*.deb"), folder / "libfuse")
-    [library] = (folder / "libfuse").rglob("libfuse.so.2")
-    library.with_name("libfuse.so").symlink_to(library.name)  # ldconfig does not know it
-    return library.parent
-
-
 @pytest.fixture(scope="module", params=SET_UPS)
 def installation(request: pytest.FixtureRequest, top: Path) -> Iterator[Installation]:
     set_up, folder = SET_UPS[request.param], top / request.param
@@ -141,23 +128,6 @@ def installation(request: pytest.FixtureRequest, top: Path) -> Iterator[Installa
     install(set_up, top, venv)
     command = [f"{venv}/bin/reprise"]
     variables = {"HOME": str(home), "LANG": "C.UTF-8", "PATH": f"{venv}/bin:/usr/bin:/bin"}
-    if set_up.has_libfuse_2:
-        variables["LD_LIBRARY_PATH"] = str(unpack_libfuse_2(folder))
-        preferred = "import mfusepy; print(mfusepy.fuse_version_major)"
-        assert run("python3", "-c", preferred, env=variables) == "2\n"
-    if set_up.conda_libfuse:
-        package = f"libfuse={set_up.conda_libfuse}"
-        run(
-            "micromamba",
-            "create",
-            "-yqp",
-            folder / "fuse",
-            "--no-deps",
-            "-c",
-            "conda-forge",
-            package,
-        )
-        variables["FUSE_LIBRARY_PATH"] = str(folder / "fuse" / "lib" / "libfuse3.so")
     if set_up.is_root:
         variables["PATH"] += ":/usr/sbin:/sbin"
     else:
@@ -175,7 +145,7 @@ def test_doctor_says_that_it_works(installation: Installation) -> None:
         assert findings[name]["state"] == "works", findings[name]
 
 
-@set_ups_until("libfuse3.10")
+@set_ups_until("nobody")
 def test_the_main_job_holds(installation: Installation) -> None:
     """Each guarantee was put to the test, in simulation and on real processes."""
     results = json.loads(installation.reprise("run --json --quiet"))
@@ -216,7 +186,7 @@ def test_the_new_system_of_the_tutorial_is_valid(installation: Installation, wor
     assert output.startswith(f"VALID  register on {world}db")
 
 
-@set_ups_until("libfuse2")
+@set_ups_until("nobody")
 def test_postgresql_survives_a_power_loss(installation: Installation, require) -> None:
     """Its first files are copied to the mounted disk with their times."""
     require("postgresql", "is tested")

@@ -300,7 +300,7 @@ time.sleep(100)
 def test_a_kill_at_a_rename_over_an_open_file_leaves_the_old_or_the_new(
     tmp_path: Path, after: bool, files: dict[str, str]
 ) -> None:
-    """That is how ovsdb-server compacts its database, and libfuse makes two steps of it."""
+    """That is how ovsdb-server compacts its database."""
 
     async def run() -> None:
         async with opened(tmp_path, "n1") as hosts:

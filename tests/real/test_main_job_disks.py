@@ -32,6 +32,14 @@ targets = ["n1"]
 value = { times = 1 }
 when = { kind = "after", f = "register", type = "ok" }
 """
+REFUSED_MOUNT = """
+import sys
+if "cluster.worlds.disks.mounted" in sys.orig_argv:
+    from cluster.worlds.disks.mounted.connection import Connection
+    def refuse(*arguments):
+        raise OSError(1, "not permitted")
+    Connection.__init__ = refuse
+"""
 
 
 def run(folder, **variables):
@@ -82,12 +90,11 @@ def test_a_node_that_reports_wrongly_is_caught(*, module, right, wrong, finding,
 
 
 @pytest.mark.long("variants", gate=["mounting fails"])
-@pytest.mark.parametrize(
-    "variable", ["PATH", "FUSE_LIBRARY_PATH"], ids=["no fusermount3", "mounting fails"]
-)
-def test_without_mounted_disks_the_ticks_say_what_was_taken_on_trust(variable, tmp_path):
+@pytest.mark.parametrize("has_program", [False, True], ids=["no fusermount3", "mounting fails"])
+def test_without_mounted_disks_the_ticks_say_what_was_taken_on_trust(has_program, tmp_path):
     """The run goes on with plain folders."""
-    code, output = run(tmp_path, **{variable: "/nowhere"})
+    (tmp_path / "sitecustomize.py").write_text(REFUSED_MOUNT)
+    code, output = run(tmp_path, **({} if has_program else {"PATH": "/nowhere"}))
 
     assert code == 0, output
     assert "1 replay; 1 replay of any epoch taken on trust" in output

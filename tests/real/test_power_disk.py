@@ -125,12 +125,14 @@ def test_an_open_file_outlasts_its_name_and_its_folder(disk, of_file, of_folder)
 
 
 def test_an_open_folder_can_be_synced_after_its_removal(disk):
-    """Its callback gets no path from libfuse."""
+    """It has no links, and its removal may be durable."""
     (disk.mount / "d").mkdir()
     descriptor = os.open(disk.mount / "d", os.O_RDONLY)
     try:
         (disk.mount / "d").rmdir()
+        sync_directory(disk.mount)
         os.fsync(descriptor)
+        assert os.fstat(descriptor).st_nlink == 0
     finally:
         os.close(descriptor)
 
@@ -327,15 +329,6 @@ def test_cp_and_touch_set_only_the_times_that_they_name(disk, tmp_path):
     assert times_after("touch", "-m", "-d", "@1.073741822") == [3_000_000_004, 1_073_741_822]
     assert times_after("touch", "-a") == ["now", 1_073_741_822]
     assert times_after("touch") == ["now", "now"]
-
-
-def test_libfuse_3_is_loaded_whatever_mfusepy_prefers(require, tmp_path, monkeypatch):
-    """The name ``fuse`` is that of version 2."""
-    require("fuse", "lets any program lose its power")
-    monkeypatch.setenv("FUSE_LIBRARY_NAME", "fuse")
-
-    with mounted_disk(tmp_path) as disk:
-        assert "libfuse3.so" in Path(f"/proc/{disk._process.pid}/maps").read_text()
 
 
 def test_another_user_works_here(require, tmp_path):

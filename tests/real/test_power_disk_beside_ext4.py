@@ -14,9 +14,14 @@ import fcntl
 import mmap
 import os
 import platform
+import socket
+import stat
 import struct
+import subprocess
+import sys
 import threading
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -24,6 +29,8 @@ import pytest
 from cluster.worlds.disks.loop_disk import LoopDisk
 from cluster.worlds.disks.mounted.device import DeviceFault
 from cluster.worlds.disks.mounted.power_disk import PowerDisk
+from cluster.worlds.disks.mounted.unseen_calls import answer_calls
+from cluster.worlds.linux import abi
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -395,37 +402,272 @@ def test_what_is_appended_during_a_sync_can_be_lost(disk):
     pytest.fail("each sync has stored all that was appended while it ran")
 
 
-def test_syncfs_is_a_stated_limit(disk):
-    """It stores everything on ext4, and does not reach a mounted disk."""
-    left = left_by(in_turn(far, lambda f: LIBC.syncfs(f.data)), disk, disk.mount / "syncfs")
+@pytest.mark.parametrize("call", ["syncfs(os.open('.', 0))", "sync()"])
+def test_a_sync_of_the_whole_disk_stores_everything(disk, call):
+    """Also the pages of a mapping. Linux passes neither call to a mounted disk."""
 
-    assert left == (("new", b"-x") if isinstance(disk, LoopDisk) else ("old", b"--"))
-    assert "`syncfs`" in LIMITS.read_text().partition("## Limits")[2]
+    def store_and_sync(files: Files) -> None:
+        files.mapped()[0] = ord("x")
+        if isinstance(disk, LoopDisk):  # a real sync would flush all disks of this machine
+            LIBC.syncfs(files.data)
+        else:
+            as_a_node(disk, f"libc.{call}")
+
+    assert left_by(in_turn(far, store_and_sync), disk, disk.mount / call) == ("new", b"xx")
 
 
-def refused(call) -> bool:
+@pytest.mark.parametrize("disk", ["ours"], indirect=True)
+def test_a_sync_of_another_disk_stores_nothing(disk):
+    """Only its own descriptor names the mounted disk."""
+    calls = in_turn(far, lambda _: as_a_node(disk, "libc.syncfs(os.open('/proc', 0))"))
+
+    assert left_by(calls, disk, disk.mount / "elsewhere") == ("old", b"--")
+
+
+def as_a_node(disk: PowerDisk, code: str) -> None:
+    """Run Python on `disk`, under the filter that the programs of nodes have."""
+    with answer_calls(disk) as channel:
+        start = (
+            "import ctypes, os; from cluster.worlds.linux.held_calls import hold_calls\n"
+            f"hold_calls({channel.fileno()}); libc = ctypes.CDLL(None); os.chdir('{disk.mount}')\n"
+        )
+        words = [sys.executable, "-c", start + code]
+        subprocess.run(words, pass_fds=[channel.fileno()], cwd=LIMITS.parents[1], check=True)
+
+
+def outcome(call, *arguments):
+    """Return what a call returns, or the name of its error."""
     try:
-        call()
+        return call(*arguments)
     except OSError as error:
-        return error.errno in (errno.EAGAIN, errno.EINVAL, errno.EOPNOTSUPP)
-    return False
+        return errno.errorcode[error.errno]
 
 
-def test_other_differences_are_stated_limits(disk):
-    """Locks through two hard links, O_TMPFILE, unaligned O_DIRECT and SEEK_HOLE."""
+def fallocate(file: int, mode: int, offset: int = 0, length: int = PAGE):
+    return outcome(abi.call, "fallocate", file, mode, ctypes.c_long(offset), ctypes.c_long(length))
+
+
+def rename_with(files: Files, flags: int, old: str, new: str):
+    names = (abi.AT_CWD, bytes(files.folder / old), abi.AT_CWD, bytes(files.folder / new))
+    return outcome(abi.call, "renameat2", *names, flags)
+
+
+def hard_links(files: Files):
+    os.link(files.folder / "data", files.folder / "link")
+    other, pages = files.open("link"), files.mapped()
+    fcntl.flock(files.data, fcntl.LOCK_EX)
+    whole_file = struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0)
+    fcntl.fcntl(files.data, F_OFD_SETLK, whole_file)
+    yield outcome(fcntl.flock, other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    yield outcome(fcntl.fcntl, other, F_OFD_SETLK, whole_file)
+    pages[0] = ord("x")
+    yield os.pread(other, 1, 0), os.fstat(other).st_size - SIZE
+    append(files)
+    yield os.fstat(other).st_size - SIZE
+    (files.folder / "data").unlink()
+    yield os.fstat(files.data).st_nlink
+
+
+def nameless_file(files: Files):
+    file = put(files.open("sub", os.O_TMPFILE))
+    yield os.fstat(file).st_nlink, [*(files.folder / "sub").iterdir()]
+    os.link(f"/proc/self/fd/{file}", "named", dst_dir_fd=files.directory("sub"))
+    yield os.fstat(file).st_nlink, (files.folder / "sub/named").read_bytes()[:1]
+    (files.folder / "sub/named").unlink()
+    commit(files)
+    yield os.fstat(file).st_nlink, os.pread(file, 1, 0)
+
+
+def flags_of_rename(files: Files):
+    yield rename_with(files, NO_REPLACE, "new", "data"), rename_with(files, EXCHANGE, "new", "none")
+    yield rename_with(files, EXCHANGE, "data", "sub"), rename_with(files, NO_REPLACE, "new", "none")
+    yield (files.folder / "data").is_dir(), (files.folder / "sub").stat().st_size == SIZE
+    yield os.pread(put(files.data), 1, 0), (files.folder / "sub").read_bytes()[:1]
+
+
+def holes(files: Files):
+    yield (
+        os.lseek(files.data, 0, os.SEEK_HOLE) < FAR,
+        outcome(os.lseek, files.data, SIZE, os.SEEK_DATA),
+    )
+    files.mapped()[FAR // 2] = ord("x")
+    yield os.lseek(files.data, FAR // 2, os.SEEK_DATA) == FAR // 2
+
+
+def modes_of_fallocate(files: Files):
+    yield [fallocate(files.data, mode) for mode in (PUNCH_HOLE, UNSHARE, PUNCH_HOLE | KEEP_SIZE)]
+    yield (
+        fallocate(files.data, ZERO_RANGE, FAR, 2 * PAGE),
+        fallocate(files.data, KEEP_SIZE, 2 * FAR),
+    )
+    yield (
+        os.fstat(files.data).st_size - SIZE,
+        os.pread(files.data, 1, 0),
+        os.pread(files.data, 1, FAR),
+    )
+    yield os.fstat(files.reserved).st_blocks * 512 // PAGE
+
+
+def extended_attributes(files: Files):
+    yield outcome(os.getxattr, files.data, "user.key"), os.setxattr(files.data, "user.key", b"1")
+    yield outcome(os.setxattr, files.data, "user.key", b"2", os.XATTR_CREATE)
+    yield os.getxattr(files.folder / "data", "user.key"), "user.key" in os.listxattr(files.data)
+    yield os.removexattr(files.data, "user.key"), outcome(os.removexattr, files.data, "user.key")
+
+
+def other_calls_on_content(files: Files):
+    copy = files.open("copy", os.O_CREAT)
+    yield os.copy_file_range(files.data, copy, 3, 0), os.sendfile(copy, files.data, 0, 2)
+    yield LIBC.sync_file_range(copy, ctypes.c_long(0), ctypes.c_long(0), 7), os.pread(copy, 9, 0)
+    yield outcome(os.pwrite, files.open("data", DIRECT), b"x", 1)
+    yield outcome(fcntl.ioctl, copy, FICLONE, files.data), os.isatty(copy)
+    yield fcntl.ioctl(copy, SET_FLAGS, flags := fcntl.ioctl(copy, GET_FLAGS, bytes(8))) == flags
+
+
+def kinds_of_files(files: Files):
+    folder = files.directory("sub")
+    os.mkfifo("pipe", dir_fd=folder)
+    os.symlink("pipe", "link", dir_fd=folder)
+    with socket.socket(socket.AF_UNIX) as server, socket.socket(socket.AF_UNIX) as client:
+        server.bind(name := f"/proc/self/fd/{folder}/socket")
+        server.listen()
+        yield client.connect(name)
+    paths = (files.folder / "sub").iterdir()
+    yield {path.name: stat.filemode(path.lstat().st_mode)[0] for path in paths}
+    yield outcome(os.rmdir, files.folder / "sub"), outcome(os.mkdir, files.folder / (256 * "x"))
+    yield os.fstatvfs(folder).f_namemax
+
+
+def a_removed_folder(files: Files):
+    folder = files.directory("sub")
+    (files.folder / "sub").rmdir()
+    yield os.fstat(folder).st_nlink, os.fsync(folder), os.fchmod(folder, 0o700)
+
+
+def a_long_listing(files: Files):
+    for number in range(700):
+        (files.folder / "sub" / f"{number:040}").touch()
+    yield len(set((files.folder / "sub").iterdir()))
+
+
+F_OFD_SETLK, FICLONE, GET_FLAGS, SET_FLAGS = 37, 0x40049409, 0x80086601, 0x40086602
+NO_REPLACE, EXCHANGE = 1, 2
+KEEP_SIZE, PUNCH_HOLE, ZERO_RANGE, UNSHARE = 0x1, 0x2, 0x10, 0x40
+ANSWERS = {
+    hard_links: ["EAGAIN", "EAGAIN", (b"x", 0), PAGE, 1],
+    nameless_file: [(0, []), (1, b"x"), (0, b"x")],
+    flags_of_rename: [("EEXIST", "ENOENT"), (0, 0), (True, True), (b"x", b"x")],
+    holes: [(True, "ENXIO"), True],
+    modes_of_fallocate: [["ENOTSUP", "ENOTSUP", 0], (0, 0), (PAGE, b"\0", b"\0"), 4],
+    extended_attributes: [("ENODATA", None), "EEXIST", (b"1", True), (None, "ENODATA")],
+    other_calls_on_content: [(3, 2), (0, b"-----"), "EINVAL", ("ENOTSUP", False), True],
+    kinds_of_files: [
+        None,
+        {"pipe": "p", "link": "l", "socket": "s"},
+        ("ENOTEMPTY", "ENAMETOOLONG"),
+        255,
+    ],
+    a_removed_folder: [(0, None, None)],
+    a_long_listing: [700],
+}
+
+
+@pytest.mark.parametrize("calls", ANSWERS, ids=lambda calls: calls.__name__)
+def test_both_disks_give_the_same_answers(disk, calls):
+    """So none of these calls can make a failure unknown."""
     with ExitStack() as closing:
-        files = Files(disk.mount / "others", closing)
-        os.link(files.folder / "data", files.folder / "link")
-        fcntl.flock(files.data, fcntl.LOCK_EX)
-        as_ext4 = {
-            "flock": refused(
-                lambda: fcntl.flock(files.open("link"), fcntl.LOCK_EX | fcntl.LOCK_NB)
-            ),
-            "O_TMPFILE": not refused(lambda: files.open(".", os.O_TMPFILE)),
-            "O_DIRECT": refused(lambda: os.pwrite(files.open("data", DIRECT), b"x", 1)),
-            "SEEK_HOLE": os.lseek(files.data, 0, os.SEEK_HOLE) < FAR,
-        }
-    limits = LIMITS.read_text().partition("## Limits")[2]
+        assert [*calls(Files(disk.mount / calls.__name__, closing))] == ANSWERS[calls]
 
-    assert set(as_ext4.values()) == {isinstance(disk, LoopDisk)}
-    assert [word for word in as_ext4 if f"`{word}`" not in limits] == []
+    assert isinstance(disk, LoopDisk) or disk.status().differences == []
+
+
+def linked(files: Files, *, is_synced: bool) -> None:
+    file = put(files.open(".", os.O_TMPFILE))
+    if is_synced:
+        os.fsync(file)
+    (files.folder / "data").unlink()
+    os.link(f"/proc/self/fd/{file}", "data", dst_dir_fd=files.directory("."))
+
+
+def exchanged(files: Files) -> None:
+    os.fsync(put(files.open("other", os.O_CREAT)))
+    rename_with(files, EXCHANGE, "other", "data")
+
+
+NEWER_CASES = {
+    "O_TMPFILE, synced": (in_turn(partial(linked, is_synced=True), commit), "new", b"x"),
+    "O_TMPFILE, not synced": (in_turn(partial(linked, is_synced=False), commit), "new", b""),
+    "O_TMPFILE without a commit": (partial(linked, is_synced=True), "new", b"--"),
+    "an exchange": (in_turn(exchanged, commit), "new", b"x"),
+    "an exchange without a commit": (exchanged, "new", b"--"),
+}
+
+
+@pytest.mark.parametrize("case", NEWER_CASES)
+def test_both_disks_keep_the_same_of_an_atomic_replacement(disk, case):
+    """The new name needs a commit, and the new bytes a sync."""
+    calls, name, data = NEWER_CASES[case]
+
+    assert left_by(calls, disk, disk.mount / case) == (name, data)
+
+
+@contextmanager
+def filled(disk):
+    """Let `disk` have no free block."""
+    if isinstance(disk, PowerDisk):
+        disk.fault(DeviceFault("full"))
+        yield
+        disk.heal()
+        return
+    with (disk.mount / "filler").open("wb") as filler:
+        size = 0
+        for step in (1 << 26, 1 << 20, PAGE, 1024):
+            while fallocate(filler.fileno(), 0, size, step) == 0:
+                size += step
+        yield
+    (disk.mount / "filler").unlink()
+    LIBC.syncfs(root := os.open(disk.mount, os.O_RDONLY))
+    os.close(root)
+
+
+def test_a_full_disk_refuses_only_new_blocks(disk):
+    """Blocks that were written or reserved can be changed, also through a mapping."""
+    page = b"x" * PAGE
+    with ExitStack() as closing:
+        files = Files(disk.mount / "full", closing)
+        small = files.open("small", os.O_CREAT)
+        os.fsync(put(small))
+        with filled(disk), mmap.mmap(small, PAGE) as pages:
+            pages[0] = ord("m")
+            places = [
+                (files.data, 0),
+                (files.reserved, PAGE),
+                (files.data, FAR // 2),
+                (small, PAGE),
+            ]
+            written = [outcome(os.pwrite, file, page, offset) for file, offset in places]
+            reserved = [fallocate(files.reserved, 0), fallocate(files.reserved, 0, FAR, FAR)]
+
+    assert (written, reserved) == ([PAGE, PAGE, "ENOSPC", "ENOSPC"], [0, "ENOSPC"])
+    assert (disk.mount / "full/small").read_bytes()[:2] == b"mx"
+
+
+REFUSED = {
+    "FALLOC_FL_COLLAPSE_RANGE": "libc.fallocate(file, 8, ctypes.c_long(0), ctypes.c_long(4096))",
+    "FALLOC_FL_INSERT_RANGE": "libc.fallocate(file, 32, ctypes.c_long(0), ctypes.c_long(4096))",
+    "RENAME_WHITEOUT": "libc.renameat2(-100, b'file', -100, b'other', 4)",
+    "RWF_NOWAIT": "libc.pwritev2(file, struct.pack('PN', id(0), 1), 1, ctypes.c_long(0), 8)",
+    "ioctl FS_IOC_FIEMAP": "libc.ioctl(file, ctypes.c_ulong(0xC020660B), bytes(32))",
+    "ioctl FS_IOC_SETFLAGS": "libc.ioctl(file, 0x40086602, struct.pack('q', 0x80))",
+}
+
+
+def test_each_call_that_only_ext4_carries_out_is_named(require, tmp_path):
+    """A failure of the run is then unknown."""
+    require("fuse", "is the disk that refuses them")
+    calls = "\n".join(f"assert {call} == -1" for call in REFUSED.values())
+    with PowerDisk(tmp_path / "source", tmp_path / "mount") as disk:
+        (disk.mount / "file").write_bytes(bytes(3 * PAGE))
+        as_a_node(disk, f"import struct; file = os.open('file', os.O_RDWR)\n{calls}")
+
+        assert disk.status().differences == [*REFUSED]

@@ -13,7 +13,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.real]
 FILE_CALLS = """
 read readv write writev pwrite64 pwritev pwritev2 ftruncate fallocate fsync fdatasync sync syncfs
 mmap mprotect msync sendfile splice rt_sigaction io_setup io_submit io_getevents
-io_cancel io_destroy
+io_cancel io_destroy copy_file_range setxattr lsetxattr fsetxattr removexattr lremovexattr
+fremovexattr
 """
 FILES = {
     "reads and writes check their buffers": (
@@ -80,6 +81,25 @@ tried("sendfile", out, file, 0, 1)
 tried("rt_sigaction", 11, 0, 0, 4), show(open("b").read())
 """,
         "3 3 4 EINVAL EBADF EINVAL content",
+    ),
+    "a range is copied from and to an offset or the position": (
+        """
+file, other = made("a"), made("b", b"")
+show(os.copy_file_range(file, other, 3, 0), os.copy_file_range(file, other, 1 << 40, 3, 4))
+show(os.lseek(other, 0, os.SEEK_CUR), open("b", "rb").read())
+attempt(os.copy_file_range, file, os.open("b", os.O_RDONLY), 1, 0)
+attempt(os.copy_file_range, file, os.pipe()[1], 1, 0)
+""",
+        "3 4 3 b'con\\x00tent' EBADF EINVAL",
+    ),
+    "extended attributes come and go": (
+        """
+file, key = made("a"), "user.key"
+for target, follows in (("a", True), ("a", False), (file, True)):
+    os.setxattr(target, key, b"1", follow_symlinks=follows), show(os.getxattr(file, key))
+    os.removexattr(target, key, follow_symlinks=follows), attempt(os.getxattr, file, key)
+""",
+        " ".join(3 * ["b'1' ENODATA"]),
     ),
     "a context of asynchronous I/O ends": (
         """

@@ -8,6 +8,7 @@ import msgspec
 
 from cluster.ledger import legible
 from cluster.power_loss import PAGE_BYTES
+from cluster.worlds.disks.extended_attributes import Extended
 
 Kind = Literal[
     "create",
@@ -80,6 +81,8 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     mode: int = 0
     owner: tuple[int, int] | None = None
     """The user and the group that it gives to `file`; None: unknown, or none."""
+    extended: Extended = ()
+    """Of a chmod: all extended attributes that `file` has after it."""
     data_only: bool = False
     """Whether a sync is an fdatasync."""
     mapped: bool = False

@@ -24,6 +24,7 @@ from cluster.systems.system import System
 from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.damage import DamageImpossible, require_stopped
 from cluster.worlds.disks.data_directories import DataDirectories
+from cluster.worlds.errors import WorldFailed
 from cluster.worlds.message_points import Message, MessageWatch
 from cluster.worlds.real_time.event_loop import is_set_within
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
@@ -48,6 +49,8 @@ class HostFaults(NodeProcesses):
         self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path, rules: Rules
     ) -> None:
         super().__init__(system, nodes, hosts, rules)
+        self.disk_differences: dict[str, list[str]] = {}
+        """Node -> what `ask_disks` has learned, if anything."""
         self._leaderships: dict[str, Leadership] = {}
         """Of each service, once the nodes are made."""
         self._shared = SharedNetworks(containers_of(system))
@@ -112,6 +115,13 @@ class HostFaults(NodeProcesses):
     async def _network(self, change: str, *arguments: Any) -> None:
         async with self._network_turn:
             await asyncio.to_thread(getattr(self._hosts.network, change), *arguments)
+
+    async def ask_disks(self) -> None:
+        """Learn which calls the disks have refused or ignored, unlike ext4."""
+        for name, slot in self._slots.items():
+            with suppress(WorldFailed):  # its disk or its host has failed, and so does the run
+                if calls := await slot.host.disk_differences():
+                    self.disk_differences[name] = calls
 
     async def disk_fault(self, node: str, fault: DiskFault) -> None:
         """See `DiskFaults`. It is recorded first, because it excuses only what comes later."""

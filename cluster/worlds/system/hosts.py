@@ -85,6 +85,9 @@ class SystemHost(Protocol):
     async def lose_power(self) -> None:
         """Kill the program, if it runs, and drop what was not fsynced."""
 
+    async def disk_differences(self) -> list[str]:
+        """Return the calls that its disk has refused or ignored, unlike ext4."""
+
     async def lost_work(self) -> LostWork:
         """Return what was not fsynced at the last power loss."""
 

@@ -14,7 +14,7 @@ import msgspec
 from cluster.effects import EFFECTS
 from cluster.systems.refused_commands import CommandRefused
 from cluster.trace import Event, Fault
-from cluster.worlds.errors import SystemMistake
+from cluster.worlds.errors import SystemMistake, WorldFailed
 from cluster.worlds.file_tree import files_below
 from cluster.worlds.network.packet_queue import REPORTED_GAPS
 from cluster.worlds.system.programs import noted_commands
@@ -32,6 +32,7 @@ from commands.campaign.systems.services import naming_the_port
 from commands.campaign.systems.stack_notes import RESTART_PORTS, UNCHECKED
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.cut_off import Wait, longest_wait
+from harness.checkers.run.disk_differences import DISK_DIFFERENCES, refusals_in_words
 from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH, TRUSTED_FILES
 from harness.errors import SystemFailed
@@ -109,7 +110,7 @@ def observe(
         if may_be_cut():
             world.spawn(_watch_the_time(world))
         try:
-            await world.up()
+            await _start(world)
             methods.update(await _client_methods(world))
             is_up = True
             plan = plan_system(run, tape, methods, world.first_start_ns, signals=world.signals)
@@ -123,7 +124,7 @@ def observe(
             await _carry_out(run, plan, world, journal, folder=folder, tape=tape, beside=beside)
         finally:
             wait = _wait_of(world) if is_up else Wait("the first start", world.now_ns())
-            await world.down()
+            await _end(world)
 
     with folder.open_history() as file, _refusals(scenario.system, folder):
         journal = Journal(file, time.monotonic_ns)
@@ -151,6 +152,26 @@ def observe(
         overdue=_overdue_work(world) if is_cut_off else "",
         spent_ms=_spent_ms(world) if is_up and not scenario.simulated else {},
     )
+
+
+async def _start(world: SystemWorld) -> None:
+    """Start the nodes. If that fails, say so if a disk may be at fault."""
+    try:
+        await world.up()
+    except WorldFailed as failure:
+        await world.ask_disks()
+        if world.disk_differences:
+            raise WorldFailed(
+                f"{failure}\n{refusals_in_words(world.disk_differences)}"
+            ) from failure
+        raise
+
+
+async def _end(world: SystemWorld) -> None:
+    try:
+        await world.ask_disks()
+    finally:
+        await world.down()
 
 
 @contextmanager
@@ -282,6 +303,8 @@ def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
             state[name]["0"][TRUSTED_FILES] = files
     for name, effects in world.effects.complete.items():
         state[name]["0"][EFFECTS] = effects
+    for name, calls in world.disk_differences.items():
+        state[name]["0"][DISK_DIFFERENCES] = calls
     for name in world.late_jobs:
         state[name]["0"][ENDED_LATE] = True
     for name in world.unchecked():

@@ -17,11 +17,6 @@ from harness.checkers.traits import Traits
 NOT_FSYNCED = "not_fsynced"
 NEEDS_CONTROL = "needs_disk_control"
 """A fact: the run had a fault that reaches only what is on the disks."""
-SYNCFS = (
-    "if your program uses them, syncfs and sync store nothing on a mounted disk: "
-    "see Limits in docs/power-loss.md"
-)
-"""The limit that can explain lost data of a correct program."""
 FILES = "files"
 """In the final state of a node: whether its disk has a file that is not empty."""
 OUT_OF_REACH = "out_of_reach"

@@ -8,23 +8,22 @@ from commands.cli.output import print_summary
 
 
 @pytest.mark.parametrize(
-    ("valid", "world", "unsynced", "named"),
+    ("valid", "world", "unsynced"),
     [
-        (False, "local", [["log"]], True),
-        (False, "sim", [["log"]], False),
-        (False, "local", [[]], False),
-        (False, "local", [[], ["log"]], False),
-        (True, "local", [], False),
+        (False, "local", [["log"]]),
+        (False, "sim", [["log"]]),
+        (False, "local", [[]]),
+        (False, "local", [[], ["log"]]),
+        (True, "local", []),
     ],
 )
-def test_a_failure_that_unsynced_files_can_explain_points_to_the_limits_of_the_disk(
+def test_a_failure_that_unsynced_files_can_explain_names_them_without_an_excuse(
     capsys: pytest.CaptureFixture[str],
     valid: bool,
     world: str,
     unsynced: list[list[str]],
-    named: bool,
 ) -> None:
-    """A correct program that relies on syncfs fails so; every verdict calls the disk a model."""
+    """Every verdict calls the disk a model."""
     of_system = {"promise": "", "promise_source": "", "program": "", "stepped_aside": []}
     about = {"workload": "set", "system": "mine", "seed": 0, "disk_rule": "ext4"}
     found = {"checker": "set", "invariant": "I22", "what": "lost"}
@@ -33,6 +32,6 @@ def test_a_failure_that_unsynced_files_can_explain_points_to_the_limits_of_the_d
     print_summary({"valid": valid, "facts": {"power_losses": 1}, **of_system, **about, **rest})
     printed = " ".join(capsys.readouterr().out.split())
 
-    assert ("syncfs and sync store nothing on a mounted disk: see Limits in" in printed) is named
+    assert "limit:" not in printed
     assert ("not fsynced at a power loss: log" in printed) is (unsynced == [["log"]])
     assert "the model is ext4" in printed

@@ -18,7 +18,6 @@ from cluster.trace import (
     VoteDecided,
     WorkLost,
 )
-from harness.checkers.run.unused_disks import SYNCFS
 from harness.history.operation import Operation
 from reports.findings import Context, cards
 from reports.story import story
@@ -279,7 +278,7 @@ def test_the_power_loss_that_took_an_element_is_reported():
     reported = [(line.at_us // 1000, line.text) for line in card.lines if line.who == "n1"]
     assert (8, "power lost") in reported
     assert (8, "lost all or part of what it had not fsynced: bytes 0 to 3,217 of log") in reported
-    assert card.sentences == [f"At the power loss, changes of log were not fsynced ({SYNCFS})."]
+    assert card.sentences == ["At the power loss, changes of log were not fsynced."]
     assert not card.crashes, "nothing has shown that the loss needs the power loss"
     assert (10, "process killed") in reported
     assert max(reported) == (11, "started (start 4), after 1 ms down")

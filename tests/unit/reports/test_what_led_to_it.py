@@ -83,25 +83,25 @@ def test_of_many_faults_those_before_the_read_stay_and_the_others_are_counted(tm
 
 
 @pytest.mark.parametrize(
-    ("world", "ms", "nodes", "files", "syncfs"),
+    ("world", "ms", "nodes", "files"),
     [
-        ("local", 300, NODES, True, True),
-        ("sim", 300, NODES, True, False),
-        ("local", 300, NODES[:1], False, False),
-        ("local", 150, NODES, False, False),
+        ("local", 300, NODES, True),
+        ("sim", 300, NODES, True),
+        ("local", 300, NODES[:1], False),
+        ("local", 150, NODES, False),
     ],
     ids=["all", "simulated", "a minority", "read after it"],
 )
 def test_hints_about_unsynced_files_are_given_where_they_can_explain(
-    tmp_path: Path, *, world: str, ms: int, nodes: tuple[str, ...], files: bool, syncfs: bool
+    tmp_path: Path, *, world: str, ms: int, nodes: tuple[str, ...], files: bool
 ) -> None:
-    """The simulator carries out syncfs, and a read after a power loss shows what survived it."""
+    """A read after a power loss shows what survived it."""
     events = [one for node in nodes for one in crash(ms, ms + 10, node, "power")]
 
     card = card_of(stored_run(tmp_path, events=events, world=world))
 
     hints = " ".join([*card.sentences, *(value for _, value in card.more)])
-    assert ("log" in hints, "syncfs" in hints) == (files, syncfs)
+    assert ("log" in hints) == files
     assert any("not fsynced" in text for _, text in told(card)) is (ms == 300)
 
 

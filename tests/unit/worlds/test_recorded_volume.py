@@ -53,7 +53,7 @@ def contents(image):
 def change_at_random(disk, draw):
     volume = disk.volume
     path, other = draw.sample(["a", "b", "c", "in/a", "in/b"], 2)
-    action = draw.randrange(8) if Path(disk.files, path).exists() else 0
+    action = draw.randrange(10) if Path(disk.files, path).exists() else 0
     volume.next_operation()
     if action < 3:
         data = draw.choice([bytes, draw.randbytes])(draw.randrange(1, 6000))
@@ -67,6 +67,17 @@ def change_at_random(disk, draw):
         volume.truncate(path, draw.randrange(9000))
     elif action == 6:
         volume.fsync_directory(path.rpartition("/")[0])
+    elif action == 7 and Path(disk.files, other).exists():
+        if not Path(disk.files, other).samefile(Path(disk.files, path)):
+            volume.exchange(path, other)
+    elif action == 8 and not Path(disk.files, other).exists():
+        handle = volume.create_nameless("in", "/last", os.O_RDWR, 0o600, None)
+        volume.write("/last", handle, b"made without a name", 0)
+        if draw.randrange(2):
+            volume.fsync("/last", handle)
+        volume.link("/last", other)
+        volume.release(handle)
+        volume.forget("/last")
     elif not Path(disk.files, other).exists():
         volume.link(path, other)
 
@@ -92,13 +103,12 @@ def test_a_rebuilt_kill_and_power_loss_leave_what_the_disk_itself_does(tmp_path,
 
 
 def test_an_open_file_that_is_replaced_is_never_missing(tmp_path):
-    """Libfuse hides such a file by a rename of its own."""
+    """It gets its last name in the same step."""
     disk = Disk(tmp_path)
     disk.write("log", b"old")
     disk.write("log.new", b"new")
     disk.record()
-    disk.volume.hide("log", ".fuse_hidden1")
-    disk.volume.rename("log.new", "log")
+    disk.volume.rename("log.new", "log", "/last")
 
     replayed = disk.replayed()
 

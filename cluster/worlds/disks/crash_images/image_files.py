@@ -12,6 +12,7 @@ from functools import partial
 from cluster.worlds.disks.crash_images.content import Content
 from cluster.worlds.disks.crash_images.losses import Image
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from cluster.worlds.disks.extended_attributes import extended_of, give_extended
 from cluster.worlds.disks.recorded_operations import Recording
 from cluster.worlds.file_tree import entries_below, files_below
 from cluster.worlds.linux.sparse_files import data_blocks
@@ -28,6 +29,8 @@ def write_image(image: Image, folder: str) -> None:
     """Fill `folder`, which has none of its files and links, with `image`."""
     for path in image.folders:
         os.makedirs(f"{folder}/{path}", 0o700, exist_ok=True)
+    for path in ("", *image.folders):
+        give_extended(f"{folder}/{path}", image.extended.get(path, ()))
     for path, target in image.links.items():
         os.symlink(target, f"{folder}/{path}")
     first_names: dict[int, str] = {}
@@ -43,6 +46,7 @@ def write_image(image: Image, folder: str) -> None:
                 done = 0
                 while done < len(data):
                     done += os.pwrite(file, data[done:], first + done)
+            give_extended(file, image.extended.get(path, ()))
             os.fchmod(file, mode)
         finally:
             os.close(file)
@@ -68,6 +72,8 @@ def read_image(folder: str, *, only: Collection[str] | None = None) -> Image:
             found = os.lstat(real)
             mode = stat.S_IMODE(found.st_mode)
             image.owners[path] = found.st_uid, found.st_gid
+            if not stat.S_ISLNK(found.st_mode) and (extended := extended_of(real)):
+                image.extended[path] = extended
             if stat.S_ISDIR(found.st_mode):
                 image.folders[path] = mode
                 if only is None:

@@ -23,6 +23,7 @@ import msgspec
 from cluster.power_loss import PAGE_BYTES, Undo
 from cluster.worlds.disks.crash_images.content import Content
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk, made_by
+from cluster.worlds.disks.extended_attributes import Extended
 from cluster.worlds.disks.mounted.spans import (
     Span,
     merged,
@@ -67,6 +68,8 @@ class Image(msgspec.Struct):
     """The modification times, as far as the recording has them."""
     owners: dict[str, tuple[int, int]] = {}
     """The same for users and groups; ``""`` is the folder itself."""
+    extended: dict[str, Extended] = {}
+    """The same for extended attributes."""
 
     def copy(self) -> Image:
         """Return an image that stays as it is when its disk goes on."""
@@ -84,7 +87,7 @@ class Image(msgspec.Struct):
             (path, first_names.setdefault(number, path), mode, *content.digest)
             for path, (number, mode, content) in self.files.items()
         ]
-        return hash(repr((self.folders, self.links, files)))
+        return hash(repr((self.folders, self.links, files, self.extended)))
 
 
 def image_of(disk: ReplayedDisk, state: CrashState) -> Image:
@@ -103,11 +106,15 @@ def image_of(disk: ReplayedDisk, state: CrashState) -> Image:
         folders = folders | _folders_left(disk, lost, cut, image)
     if ROOT in disk.owners:
         image.owners[""] = disk.owners[ROOT]
+    if disk.extended.get(ROOT):
+        image.extended[""] = disk.extended[ROOT]
     waiting = [("", ROOT)]
     for prefix, folder in waiting:
         for name, file in sorted(folders[folder].items()):
             if file in disk.owners:
                 image.owners[prefix + name] = disk.owners[file]
+            if disk.extended.get(file):
+                image.extended[prefix + name] = disk.extended[file]
             if file in disk.modified_ns:
                 image.modified_ns[prefix + name] = disk.modified_ns[file]
             if file in contents:

@@ -11,6 +11,7 @@ from typing import Any
 
 from cluster.power_loss import PAGE_BYTES, Undo
 from cluster.worlds.disks.crash_images.content import Content
+from cluster.worlds.disks.extended_attributes import Extended
 from cluster.worlds.disks.mounted.spans import Span
 from cluster.worlds.disks.mounted.syncs import Sync, Syncs
 from cluster.worlds.disks.mounted.timeline import Step
@@ -75,6 +76,7 @@ class ReplayedDisk:
         self.targets: dict[int, str] = {}
         """Where symbolic links lead."""
         self.modes: dict[int, int] = {}
+        self.extended: dict[int, Extended] = {}
         self.owners: dict[int, tuple[int, int]] = {}
         self.modified_ns: dict[int, int] = {}
         self.flushes: dict[int, list[int]] = {}
@@ -160,7 +162,7 @@ class ReplayedDisk:
         elif kind == "reserve":
             journal.reshaped(file)
         elif kind == "chmod":
-            self.modes[file] = operation.mode
+            self.modes[file], self.extended[file] = operation.mode, operation.extended
             journal.touched(file)
         elif kind == "close" and self._syncs.closed(file):
             self.flushes.setdefault(file, []).append(self.point)

@@ -12,11 +12,15 @@ everything that is not yet synced. A power loss restores that, by the rules of
 `device`           pure: device faults (EIO, ENOSPC, short writes, slow fsyncs)
 `recorder`         pure: the ledger, an ordered list of all writes, syncs, renames and marks
 `backing`          the real files: visible ones, removed ones that may come back, and the rollback
+`kept_files`       the removed ones, and those that are open without a name
+`reserved_space`   pure: what fallocate has reserved
 `volume`           the operations of the file system, without FUSE
 `recorded_volume`  a volume that also writes a `stream`, from which crash states are built
 `writeback`        lets recording disks see writes to mapped files; `held_changes` waits for it
-`operations`       the callbacks for FUSE; `libfuse` loads the library
-`request_loop`     passes the kernel's requests to libfuse
+`operations`       what programs can do, under faults and armed crashes
+`requests`         decodes the kernel's requests (`protocol`); `nodes` has the files that it knows
+`connection`       mounts the disk, and reads these requests
+`unseen_calls`     the harness answers those that Linux does not pass on, such as syncfs
 `held_caller`      keeps a thread in a slow fsync, while others write
 `crash_gate`       holds a program at its n-th operation, to kill it there
 `messages`         requests and replies between harness and daemon

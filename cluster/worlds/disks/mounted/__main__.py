@@ -13,6 +13,17 @@ import resource
 import sys
 from pathlib import Path
 
+from cluster.worlds.disks.mounted.assertion_file import WithAssertionFile
+from cluster.worlds.disks.mounted.backing import Backing
+from cluster.worlds.disks.mounted.connection import Connection
+from cluster.worlds.disks.mounted.control import Control, end_with_harness
+from cluster.worlds.disks.mounted.device import Device
+from cluster.worlds.disks.mounted.power_disk import MOUNT_REFUSED, remove_stale
+from cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
+from cluster.worlds.disks.mounted.recorder import Recorder
+from cluster.worlds.disks.mounted.requests import Requests
+from cluster.worlds.linux.cleanup import start_ticks
+
 
 def main() -> int:
     """Mount and serve; return the exit code."""
@@ -36,20 +47,6 @@ def main() -> int:
         "--no-zeros", action="store_true", help="never keep a new length without the new bytes"
     )
     arguments = parser.parse_args()
-    try:
-        from cluster.worlds.disks.mounted.operations import serve  # noqa: PLC0415 - may be missing
-    except (ImportError, OSError) as error:
-        return _failed(str(error))
-    # These come after that check, since some of them import the same library.
-    from cluster.worlds.disks.mounted.assertion_file import WithAssertionFile  # noqa: PLC0415
-    from cluster.worlds.disks.mounted.backing import Backing  # noqa: PLC0415
-    from cluster.worlds.disks.mounted.control import Control, end_with_harness  # noqa: PLC0415
-    from cluster.worlds.disks.mounted.device import Device  # noqa: PLC0415
-    from cluster.worlds.disks.mounted.power_disk import remove_stale  # noqa: PLC0415
-    from cluster.worlds.disks.mounted.recorded_volume import RecordedVolume  # noqa: PLC0415
-    from cluster.worlds.disks.mounted.recorder import Recorder  # noqa: PLC0415
-    from cluster.worlds.linux.cleanup import start_ticks  # noqa: PLC0415
-
     harness = os.getppid()
     end_with_harness(Path(arguments.mount).absolute())
     os.umask(0)
@@ -66,23 +63,22 @@ def main() -> int:
         any_sync_stores_names=arguments.name_rule == "ext4",
         zeros=not arguments.no_zeros,
     )
-    operations = WithAssertionFile(volume, lambda: control.begin(operations), arguments.source)
+    operations = WithAssertionFile(volume, arguments.source)
+    label = f"reprise-power:{os.getpid()}:{start_ticks(os.getpid())}"
     try:
-        serve(
-            operations, arguments.mount, f"reprise-power:{os.getpid()}:{start_ticks(os.getpid())}"
-        )
-    except RuntimeError as error:
-        return _failed(f"FUSE could not mount (code {error})")
+        connection = Connection(Path(arguments.mount), label)
+    except OSError as error:
+        sys.stderr.write(f"{MOUNT_REFUSED}: {error.strerror}\n")
+        return 1
+    requests = Requests(operations, connection, lambda: control.begin(operations))
+    try:
+        connection.serve(requests.handle, operations.changes)
     finally:
+        operations.ended.set()
         volume.end_recording()
         if os.getppid() != harness:
             remove_stale()
     return 0
-
-
-def _failed(text: str) -> int:
-    sys.stderr.write(f"{text}\n")
-    return 1
 
 
 if __name__ == "__main__":

@@ -9,75 +9,84 @@ from __future__ import annotations
 import errno
 import stat
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 from cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write
-from cluster.worlds.disks.mounted import libfuse
-from cluster.worlds.disks.mounted.operations import Operations
-from cluster.worlds.disks.mounted.volume import Volume
+from cluster.worlds.disks.mounted.operations import EXTRA_HANDLE, Operations
+from cluster.worlds.disks.mounted.protocol import Status
+from cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
 
-_PATH = f"/{MOUNTED_FILE}"
 _HANDLE = (1 << 63) - 1
 """Above the handles of the volume, so the kernel caches none of its pages."""
 
 
 class WithAssertionFile(Operations):
-    """The callbacks of a disk that has this file."""
+    """The operations of a disk that has this file."""
 
-    def __init__(self, volume: Volume, begin: Callable[[], None], source: Path) -> None:
+    def __init__(self, volume: RecordedVolume, source: Path) -> None:
         """The record is kept in the folder `source`."""
-        super().__init__(volume, begin)
+        super().__init__(volume)
         self._record = source / RECORD
-        self._paths = {_PATH}
-        """Its path, and those that libfuse gave it because it was removed while open."""
+        self._paths = {MOUNTED_FILE}
+        """Its path, and those that it has got by a rename or a removal."""
 
-    def getattr(self, path: str, fh: int | None = None) -> dict[str, int]:
+    def getattr(self, path: str) -> Status:
         if path in self._paths:
-            return {"st_mode": stat.S_IFREG | 0o666, "st_nlink": 1}
-        return super().getattr(path, fh)
+            return Status(EXTRA_HANDLE + 1, stat.S_IFREG | 0o666)
+        return super().getattr(path)
 
     def open(self, path: str, flags: int) -> int:
         return _HANDLE if path in self._paths else super().open(path, flags)
 
-    def read(self, path: str, size: int, offset: int, fh: int) -> bytes:
-        return b"" if fh == _HANDLE else super().read(path, size, offset, fh)
+    def read(self, size: int, offset: int, handle: int) -> bytes:
+        return b"" if handle == _HANDLE else super().read(size, offset, handle)
 
-    def write(self, path: str, data: bytes, offset: int, fh: int, flags: int | None = None) -> int:
-        if fh != _HANDLE:
-            return super().write(path, data, offset, fh, flags)
-        write = Write(time.monotonic_ns(), libfuse.fuse_get_context()[2], data)
+    def write(self, path: str, data: bytes, offset: int, handle: int, flags: int) -> int:
+        if handle != _HANDLE:
+            return super().write(path, data, offset, handle, flags)
+        write = Write(time.monotonic_ns(), self.caller.thread, data)
         with self._record.open("ab") as record:  # its reader removes it
             record.write(write.line())
         return len(data)
 
-    def truncate(self, path: str, length: int, fh: int | None = None) -> None:
+    def truncate(self, path: str, length: int) -> None:
         if path not in self._paths:
-            super().truncate(path, length, fh)
+            super().truncate(path, length)
 
-    def fsync(self, path: str, datasync: int, fh: int) -> None:
-        if fh != _HANDLE:
-            super().fsync(path, datasync, fh)
+    def fsync(self, path: str, handle: int, *, data_only: bool) -> None:
+        if handle != _HANDLE:
+            super().fsync(path, handle, data_only=data_only)
 
     def chmod(self, path: str, mode: int) -> None:
         if path not in self._paths:
             super().chmod(path, mode)
 
-    def chown(self, path: str, uid: int, gid: int) -> None:
+    def chown(self, path: str, user: int, group: int) -> None:
         if path not in self._paths:
-            super().chown(path, uid, gid)
+            super().chown(path, user, group)
 
-    def utimens(self, path: str, times: tuple[tuple[int, int], tuple[int, int]]) -> None:
+    def utimens(self, path: str, accessed_ns: int | None, modified_ns: int | None) -> None:
         if path not in self._paths:
-            super().utimens(path, times)
+            super().utimens(path, accessed_ns, modified_ns)
 
-    def unlink(self, path: str) -> None:
+    def getxattr(self, path: str, name: str) -> bytes:
+        if path in self._paths:
+            raise OSError(errno.ENODATA, "the file of assertions has no attributes", path)
+        return super().getxattr(path, name)
+
+    def listxattr(self, path: str) -> list[str]:
+        return [] if path in self._paths else super().listxattr(path)
+
+    def unlink(self, path: str, last_name: str) -> None:
         if path not in self._paths:
-            super().unlink(path)
-        elif path != _PATH:
+            super().unlink(path, last_name)
+            return
+        if path != MOUNTED_FILE:
             self._paths.remove(path)
+        if last_name:
+            self._paths.add(last_name)
 
-    def rename(self, old: str, new: str, last_name: str = "") -> None:
+    def rename(self, old: str, new: str, last_name: str) -> None:
         if old in self._paths:
             self._paths.add(new)
         elif new in self._paths:

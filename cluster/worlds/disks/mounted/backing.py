@@ -58,6 +58,11 @@ class Backing:
         """Return the path of each visible inode; one of them if it has several."""
         return dict(_walk(self.files, ""))
 
+    def names(self, path: str) -> list[tuple[str, int, int]]:
+        """Return the names in a directory, each with its inode and its type, as in a mode."""
+        with os.scandir(self.at(path)) as entries:
+            return [(entry.name, entry.inode(), _type_of(entry)) for entry in entries]
+
     def used_bytes(self) -> int:
         """Return the total length of all visible files."""
         paths = (self.at(path) for path in self.paths().values())
@@ -188,6 +193,12 @@ def _drawn_losses(
         if zeros and content.needs_blocks(inode) and draw(2):
             losses[inode] = with_zeros(files[inode][0], sizes[inode], draw)
     return losses
+
+
+def _type_of(entry: os.DirEntry[str]) -> int:
+    if entry.is_file(follow_symlinks=False):  # this needs no system call
+        return stat.S_IFREG
+    return stat.S_IFMT(entry.stat(follow_symlinks=False).st_mode)
 
 
 def _rename(old: str, old_directory: int | None, new: str, new_directory: int | None) -> None:

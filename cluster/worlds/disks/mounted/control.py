@@ -17,19 +17,20 @@ import threading
 import time
 import traceback
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 import msgspec
 
 from cluster.decoding import prepared
-from cluster.worlds.disks.mounted import libfuse
 from cluster.worlds.disks.mounted.first_files import Observer
 from cluster.worlds.disks.mounted.hook_callers import is_hook
 from cluster.worlds.disks.mounted.messages import (
     END_S,
     Arm,
     BeginFirstStart,
+    Difference,
     EndFirstStart,
     Fail,
     Heal,
@@ -48,7 +49,6 @@ from cluster.worlds.disks.mounted.messages import (
 )
 from cluster.worlds.disks.mounted.mount_table import unmount_at
 from cluster.worlds.disks.mounted.operations import Operations
-from cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
 from cluster.worlds.disks.mounted.socket_name import short_name
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.linux import entering
@@ -76,7 +76,7 @@ def end_with_harness(mount: Path) -> None:
 
 
 class Control:
-    """The control socket and its thread. FUSE calls `begin` once the mount works."""
+    """The control socket and its thread. Call `begin` once the mount works."""
 
     def __init__(self, path: str) -> None:
         """Listen at `path`, in a directory that only this user can enter."""
@@ -140,13 +140,16 @@ class Control:
                 case Settle():
                     volume.settle()
                 case BeginFirstStart():
-                    volume.begin_first_start(Observer(time.monotonic_ns, _is_called_by_hook))
+                    by_hook = partial(_is_called_by_hook, operations)
+                    volume.begin_first_start(Observer(time.monotonic_ns, by_hook))
                 case EndFirstStart(is_trusted):
                     volume.end_first_start(is_trusted=is_trusted)
                 case Record(""):
-                    cast("RecordedVolume", volume).end_recording()
+                    volume.end_recording()
                 case Record():
                     _record(operations, request)
+                case Difference(call):
+                    volume.differences[call] = None
                 case PowerOn():
                     volume.power_on()
                 case Fail(fault):
@@ -169,6 +172,7 @@ class Control:
                         lost_work(*volume.lost, volume.zeroed, volume.first_files),
                         volume.device.errors,
                         volume.file_syncs,
+                        [*volume.differences],
                     )
         return None
 
@@ -186,12 +190,12 @@ class Control:
 
 
 def _record(operations: Operations, request: Record) -> None:
-    volume, changes = cast("RecordedVolume", operations.volume), operations.changes
+    volume, changes = operations.volume, operations.changes
     if request.pipes:
         changes.begin(*request.pipes)
     file = Path(request.path).open("wb")  # noqa: SIM115 - the volume closes it
     volume.record(file, request.files_without_data, changes.note_page)
 
 
-def _is_called_by_hook() -> bool:
-    return is_hook(libfuse.fuse_get_context()[2])
+def _is_called_by_hook(operations: Operations) -> bool:
+    return is_hook(operations.caller.thread)

@@ -43,6 +43,11 @@ class CrashGate:
             return self._strikes
 
     @property
+    def is_armed(self) -> bool:
+        """Whether a crash is armed."""
+        return self._crash is not None
+
+    @property
     def awaits_end_of_sync(self) -> bool:
         """Whether the armed crash strikes after a sync."""
         crash = self._crash

@@ -1,7 +1,8 @@
 """Faults of the device, by prefix or pattern of the path, and its size limit. Pure.
 
 ``eio``    every fsync of a file or directory fails, and what it should have stored is lost
-``full``   every write fails with ENOSPC
+``full``   every write that needs new blocks fails with ENOSPC; as on ext4, an overwrite does not
+``worn``   every write fails with ENOSPC
 ``short``  a write takes at most `amount` bytes (at least one); the program must write the rest
 ``slow``   every fsync takes `amount` nanoseconds longer
 
@@ -24,12 +25,12 @@ class DeviceFault(msgspec.Struct, frozen=True):
     or match it as a shell pattern or a kind of file.
     """
 
-    kind: Literal["eio", "full", "short", "slow"]
+    kind: Literal["eio", "full", "worn", "short", "slow"]
     path: str = ""
     amount: int = 0
     once: bool = False
     """Whether an ``eio`` fails only one fsync, as Linux reports a lost page only once. From then on
-    it is ``full``, so that no later write stores that page by luck.
+    it is ``worn``, so that no later write stores that page by luck.
     """
 
 
@@ -52,15 +53,15 @@ class Device:
         self.errors += 1
         for fault in self._faults_of("eio", path):
             if fault.once:
-                self.faults[self.faults.index(fault)] = DeviceFault("full", fault.path)
+                self.faults[self.faults.index(fault)] = DeviceFault("worn", fault.path)
 
     def fsync_delay_ns(self, path: str) -> int:
         """Return the extra time of an fsync of `path`."""
         return sum(fault.amount for fault in self._faults_of("slow", path))
 
-    def accepted(self, path: str, length: int) -> int:
+    def accepted(self, path: str, length: int, *, has_blocks: bool = False) -> int:
         """Return how many of `length` bytes a write to `path` accepts. Raises OSError (ENOSPC)."""
-        if any(self._faults_of("full", path)):
+        if self._faults_of("worn", path) or (not has_blocks and self._faults_of("full", path)):
             self.errors += 1
             raise OSError(errno.ENOSPC, "no space left on the disk", path)
         for fault in self._faults_of("short", path):

@@ -1,7 +1,7 @@
 """Which files a program has written in its first start and never synced. Pure.
 
 Two kinds of un-synced data are not the program's to lose: what a hook of its description has
-written, and what Linux has written back by itself. Both are stored when the first start ends. Files
+made, and what Linux has written back by itself. Both are stored when the first start ends. Files
 and directories are inode numbers.
 """
 
@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from cluster.worlds.disks.mounted.syncs import Sync, Syncs
 from cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
-from cluster.worlds.disks.mounted.unsynced_names import UnsyncedNames
+from cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
 
 WRITEBACK_NS: Final = 30 * 10**9
 """Linux writes a file back when its oldest un-synced change is this old, see the default of
@@ -39,10 +39,15 @@ class FirstFiles:
         self._began_ns = 0
         self._dirty_since_ns: dict[int, int] = {}
         self._of_hooks: set[int] = set()
+        """The files whose newest change is that of a hook."""
+        self._names_of_hooks: set[int] = set()
+        """The numbers of their changes of names."""
+        self._named_until: dict[int, int] = {}
+        """File that a hook has written -> the newest change of a name at that time."""
         self._new_names: deque[tuple[int, int]] = deque()
         """Time and number of each change of a name that is not old yet."""
-        self._names_that_stay = 0
-        """The changes of names up to this number are stored at the `end`."""
+        self._old_names = 0
+        """The changes of names up to this number are old."""
         self._files: set[int] = set()
         self._entries: dict[int, list[str]] = {}
         """Both: what was un-synced at the `end`, and has had no sync since."""
@@ -63,7 +68,10 @@ class FirstFiles:
         now_ns = self._observer.now_ns()
         if not is_mapped and self._observer.is_hook():
             self._of_hooks.add(file)
-            self._names_that_stay = self._names.newest
+            self._named_until[file] = self._names.newest
+        elif file in self._of_hooks:
+            self._of_hooks.remove(file)
+            self._syncs.write_back(file)
         if self._is_old(file, now_ns):
             self._syncs.write_back(file)
         changed_ns = self._began_ns if is_mapped else now_ns
@@ -74,8 +82,8 @@ class FirstFiles:
     def created(self, file: int) -> None:
         """Note a new file or directory, which may have the inode of a deleted one."""
         self._of_hooks.discard(file)
+        self._named_until.pop(file, None)
         self._files.discard(file)
-        self.name_changed()
 
     def name_changed(self) -> None:
         """Note the newest change of a name."""
@@ -85,11 +93,11 @@ class FirstFiles:
         self._new_names.append((now_ns, self._names.newest))
         self._age_names(now_ns)
         if self._observer.is_hook():
-            self._names_that_stay = self._names.newest
+            self._names_of_hooks.add(self._names.newest)
 
-    def end(self, store: Callable[[Sync], None], *, is_trusted: bool) -> None:
+    def end(self, delete: Callable[[list[Link]], None], *, is_trusted: bool) -> None:
         """End the first start. The rest of its files count as synced if it `is_trusted`, and stay
-        un-synced if not. `store` carries out a sync.
+        un-synced if not. `delete` gets the links whose removal has become durable.
         """
         assert self._observer is not None, "the first start has begun"
         now_ns, self._observer = self._observer.now_ns(), None
@@ -97,11 +105,12 @@ class FirstFiles:
             if file in self._of_hooks or self._is_old(file, now_ns):
                 self._syncs.write_back(file)
         self._age_names(now_ns)
-        if any(number <= self._names_that_stay for number in self._names.changes):
+        if any(number <= self._old_names for number in self._names.changes):
             commit = self._syncs.begin_commit()
             if not self._ext4:  # whose journal stores all names or none
-                commit.names_until = self._names_that_stay
-            store(commit)
+                commit.names_until = self._old_names
+            delete(self._syncs.end(commit))
+        delete(self._names.store_only(self._names_of_hooks, self._named_until))
         self._files |= self._content.files().keys()
         self._entries |= self._names.entries()
         self._is_trusted = is_trusted
@@ -139,4 +148,4 @@ class FirstFiles:
 
     def _age_names(self, now_ns: int) -> None:
         while self._new_names and now_ns - self._new_names[0][0] >= WRITEBACK_NS:
-            self._names_that_stay = max(self._names_that_stay, self._new_names.popleft()[1])
+            self._old_names = self._new_names.popleft()[1]

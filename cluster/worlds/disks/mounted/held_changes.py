@@ -2,7 +2,7 @@
 
 So what a program has written to a mapping is recorded before its next change of a file, and a kill
 can be built for the moment between the two. The disk serves all other requests meanwhile, since the
-pages come as requests too. Their layout is in ``linux/fuse.h``.
+pages come as requests too.
 """
 
 from __future__ import annotations
@@ -15,14 +15,15 @@ from contextlib import suppress
 from typing import Final
 
 from cluster.power_loss import PAGE_BYTES
+from cluster.worlds.disks.mounted import protocol
 from cluster.worlds.disks.mounted.messages import GOT_PAGE, HOLD_NS, HOLDS_CHANGE
 
 BEGINNING: Final = struct.Struct("4xI8xQ16xI4xQII")
 """Operation and inode; the flags of an open or setattr; offset, length and flags of a write."""
-_SET_ATTRIBUTES, _OPEN, _WRITE = 4, 14, 16
-_OTHER_CHANGES: Final = (6, 8, 9, 10, 11, 12, 13, 35, 43, 45)
-"""symlink, mknod, mkdir, unlink, rmdir, rename, link, create, fallocate, rename2."""
-_SETS_SIZE, _FROM_CACHE = 8, 1
+_OTHER_CHANGES: Final = (
+    *(protocol.CREATE, protocol.MKNOD, protocol.MKDIR, protocol.SYMLINK, protocol.LINK),
+    *(protocol.UNLINK, protocol.RMDIR, protocol.RENAME, protocol.RENAME2, protocol.FALLOCATE),
+)
 _REPEAT_NS: Final = 50_000_000
 """Writes to one file in a row are moments of one kind, so only one of them in this time is held."""
 
@@ -51,17 +52,17 @@ class HeldChanges:
     def should_hold(self, beginning: bytes) -> bool:
         """Return whether the request with this `BEGINNING` is a change that must wait."""
         operation, inode, flags, offset, length, write_flags = BEGINNING.unpack(beginning)
-        if operation == _WRITE and write_flags & _FROM_CACHE:
+        if operation == protocol.WRITE and write_flags & protocol.FROM_CACHE:
             self._mapped_inodes.add(inode)
             return False
         if not self._has_mapped_files:
             return False
-        if operation == _WRITE:
+        if operation == protocol.WRITE:
             # Its bytes are in the cache already. A round would bring only some of its pages.
             would_tear = inode in self._mapped_inodes and offset % PAGE_BYTES + length > PAGE_BYTES
             return self._is_due(inode) and not would_tear
-        truncating = {_SET_ATTRIBUTES: _SETS_SIZE, _OPEN: os.O_TRUNC}.get(operation, 0)
-        if operation in _OTHER_CHANGES or flags & truncating:
+        truncating = {protocol.SETATTR: protocol.SETS_SIZE, protocol.OPEN: os.O_TRUNC}
+        if operation in _OTHER_CHANGES or flags & truncating.get(operation, 0):
             self._last_written = 0
             return True
         return False

@@ -95,6 +95,12 @@ HOLD_NS = 50_000_000
 """How long it waits for an answer. The held change may have a lock that the round needs."""
 
 
+class Difference(msgspec.Struct, frozen=True, tag="difference"):
+    """Note a call that Linux has refused on this disk, and would not on ext4."""
+
+    call: str
+
+
 class Status(msgspec.Struct, frozen=True, tag="status"):
     """Return the state of the disk."""
 
@@ -112,6 +118,7 @@ Request = (
     | Limit
     | Ledger
     | Record
+    | Difference
     | Status
 )
 
@@ -154,6 +161,7 @@ class StatusReply(msgspec.Struct, frozen=True):
     often un-synced work exceeded the limits of `unsynced_bytes`. `newest` is the number of the
     ledger's newest record. `lost` is what the last power loss took. `errors` rises whenever a fault
     of the device fails a write or an fsync. `syncs` counts those of files that succeeded.
+    `differences` are the calls that it has refused or ignored, unlike ext4.
     """
 
     off: bool
@@ -163,6 +171,7 @@ class StatusReply(msgspec.Struct, frozen=True):
     lost: LostWork = LostWork()
     errors: int = 0
     syncs: int = 0
+    differences: list[str] = []
 
 
 class Reply(msgspec.Struct, frozen=True):

@@ -18,7 +18,7 @@ It needs fuse3 and ``/dev/fuse``. As root the mount is open to all users, otherw
 
 from __future__ import annotations
 
-import importlib.util
+import ctypes
 import os
 import shutil
 import socket
@@ -45,6 +45,7 @@ from cluster.worlds.disks.mounted.messages import (
     END_S,
     Arm,
     BeginFirstStart,
+    Difference,
     EndFirstStart,
     Fail,
     Heal,
@@ -75,7 +76,7 @@ NameRule = Literal["ext4", "posix"]
 _FOLDER_PREFIX = "disk-"
 """Prefix of the names of private folders; process id and start time of the harness follow."""
 _INSTALL = "apt-get install -y fuse3"
-_MOUNT_REFUSED = "FUSE could not mount"
+MOUNT_REFUSED = "FUSE could not mount"
 
 
 def require_fuse(need: str = "disks that lose power are mounted with FUSE") -> None:
@@ -91,8 +92,6 @@ def require_fuse(need: str = "disks that lose power are mounted with FUSE") -> N
         )
     if shutil.which("fusermount3") is None:
         raise HostUnfit(f"{need}, and fusermount3 is missing", _INSTALL)
-    if importlib.util.find_spec("mfusepy") is None:
-        raise HostUnfit("the package mfusepy is missing", "pip install mfusepy")
 
 
 def require_mount() -> None:
@@ -111,11 +110,8 @@ def require_mount() -> None:
             raise HostUnfit(str(failure).removeprefix(f"{disk.mount}: ")) from None
 
 
-def _mount_refused(messages: list[str]) -> WorldUnavailable:
-    """Return the error for a mount that was refused. The daemon's last message has only a code; in
-    the one before, libfuse or fusermount3 gives the reason.
-    """
-    reason = ": ".join([_MOUNT_REFUSED, *messages[-2:-1]])
+def _mount_refused(reason: str) -> WorldUnavailable:
+    """Return the error for a mount that was refused."""
     helper = shutil.which("fusermount3")
     if os.geteuid() != 0 and helper and not os.stat(helper).st_mode & stat.S_ISUID:
         return HostUnfit(f"{reason}; {helper} is not setuid", f"sudo chmod u+s {helper}")
@@ -197,10 +193,8 @@ class PowerDisk:
             if self.failure is not None:
                 raise self.failure
             reason = messages[-1] if messages else "the daemon exited without a message"
-            if reason.startswith(_MOUNT_REFUSED):
-                raise _mount_refused(messages)
-            if "libfuse" in reason:
-                raise HostUnfit(f"disks cannot be mounted: {reason}")
+            if reason.startswith(MOUNT_REFUSED):
+                raise _mount_refused(reason)
             raise WorldFailed(f"{self.mount}: cannot mount a disk that can lose power: {reason}")
 
     def power_loss(self, seed: int | None = None, *, in_order: bool = False) -> None:
@@ -236,7 +230,12 @@ class PowerDisk:
 
     def settle(self) -> None:
         """Make everything durable that is on the disk now, as if all of it were fsynced."""
+        self._pass_on_mapped_pages()
         self._request(Settle())
+
+    def note_difference(self, call: str) -> None:
+        """Note a call that Linux has refused on this disk, and would not on ext4."""
+        self._request(Difference(call))
 
     def begin_first_start(self) -> None:
         """Note from now on who writes, and when; see `first_files`."""
@@ -244,6 +243,7 @@ class PowerDisk:
 
     def end_first_start(self, *, is_trusted: bool) -> None:
         """Make durable what hooks have written and what is old; if it `is_trusted`, everything."""
+        self._pass_on_mapped_pages()
         self._request(EndFirstStart(is_trusted))
 
     def record(
@@ -323,6 +323,15 @@ class PowerDisk:
     def __exit__(self, *_: object) -> None:
         """Close."""
         self.close()
+
+    def _pass_on_mapped_pages(self) -> None:
+        """Let the daemon know of the pages that programs have changed through mmap."""
+        folder = os.open(self.mount, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            ctypes.CDLL(None).syncfs(folder)
+            os.fstatvfs(folder)  # syncfs only queues the pages; this is served after them
+        finally:
+            os.close(folder)
 
     def _start_daemon(self, private: Path) -> subprocess.Popen[str]:
         with (private / "errors").open("wb") as errors:

@@ -16,6 +16,7 @@ from typing import IO, Any
 
 from msgspec.structs import replace
 
+from cluster.worlds.disks.extended_attributes import extended_of
 from cluster.worlds.disks.mounted.handle import Handle, is_mapped
 from cluster.worlds.disks.mounted.spans import Span
 from cluster.worlds.disks.mounted.stream import StreamWriter
@@ -39,7 +40,7 @@ class RecordedVolume(Volume):
         """By inode, which the machine reuses."""
         self._unused_numbers = count(ROOT + 1)
         self._newest: list[tuple[Operation, bytes]] = []
-        """Not streamed yet: their times may be missing, or a rename may take one back."""
+        """Not streamed yet: their times may be missing."""
         self._sync_fields: dict[str, Any] = {}
         self._paths: dict[int, str] = {}
         """By inode; filled when needed, and emptied by each change of a name."""
@@ -80,8 +81,19 @@ class RecordedVolume(Volume):
         self._numbers.clear()
 
     def next_operation(self) -> None:
-        super().next_operation()
+        """Stream the operations so far, which are complete."""
         self._flush()
+        if self._stream and self.differences:  # a crash state could fail because of that
+            self.end_recording(f"has a disk that did not carry out {', '.join(self.differences)}")
+
+    def take_name(self, path: str, last_name: str) -> None:
+        super().take_name(path, last_name)
+        found = self.attributes(last_name)
+        self._cached.discard(found.st_ino)
+        if self._stream:
+            self._numbers[found.st_ino] = next(self._unused_numbers)
+            mode, owner = stat.S_IMODE(found.st_mode), (found.st_uid, found.st_gid)
+            self._note("tmpfile", found.st_ino, "", mode=mode, owner=owner)
 
     def open(self, path: str, flags: int) -> int:
         if self._stream:
@@ -139,15 +151,15 @@ class RecordedVolume(Volume):
         if self._stream:
             self._note_name("link", self.attributes(path).st_ino, path)
 
-    def rename(self, source: str, path: str) -> None:
-        # libfuse hides an open file before it replaces it. No real disk has that state between.
-        was_hidden = self._hidden is not None and self._hidden[0] == path
-        super().rename(source, path)
+    def rename(self, source: str, path: str, last_name: str = "") -> None:
+        super().rename(source, path, last_name)
         if self._stream and not os.path.lexists(self._backing.at(source)):
-            if was_hidden:
-                del self._newest[-1:]
-            inode = self.attributes(path).st_ino
-            self._note_name("rename", inode, path, source=source, old_place=self._place(source))
+            self._note_move("rename", source, path)
+
+    def exchange(self, source: str, path: str) -> None:
+        super().exchange(source, path)
+        if self._stream:
+            self._note_move("exchange", source, path)
 
     def set_attribute(self, change: Callable[[str], None], path: str) -> None:
         super().set_attribute(change, path)
@@ -169,11 +181,11 @@ class RecordedVolume(Volume):
         if self._stream:
             self._note_new(path, self.attributes(path))
 
-    def _remove(self, operation: str, path: str) -> tuple[int, Link]:
-        number, link = super()._remove(operation, path)
+    def _remove(self, operation: str, path: str, last_name: str) -> Link:
+        link = super()._remove(operation, path, last_name)
         if self._stream:
             self._note_name("rmdir" if operation == "rmdir" else "unlink", link.inode, path)
-        return number, link
+        return link
 
     def _truncate(self, path: str, file: Handle, size: int) -> None:
         super()._truncate(path, file, size)
@@ -198,6 +210,7 @@ class RecordedVolume(Volume):
             self._note_name("link", found.st_ino, path)
             return
         self._note_new(path, found)
+        self._note_attributes(path)
         if stat.S_ISREG(found.st_mode):
             with open(self._backing.at(path), "rb", buffering=0) as file:
                 for offset, block in data_blocks(file.fileno()):
@@ -222,9 +235,13 @@ class RecordedVolume(Volume):
     def _note_attributes(self, path: str) -> None:
         found = self.attributes(path)
         mode, owner = stat.S_IMODE(found.st_mode), (found.st_uid, found.st_gid)
-        self._note(
-            "chmod", found.st_ino, path, mode=mode, owner=owner, modified_ns=found.st_mtime_ns
-        )
+        extended = () if stat.S_ISLNK(found.st_mode) else extended_of(self.real_path(path))
+        rights: dict[str, Any] = {"mode": mode, "owner": owner, "extended": extended}
+        self._note("chmod", found.st_ino, path, modified_ns=found.st_mtime_ns, **rights)
+
+    def _note_move(self, kind: Kind, source: str, path: str) -> None:
+        inode = self.attributes(path).st_ino
+        self._note_name(kind, inode, path, source=source, old_place=self._place(source))
 
     def _note_name(self, kind: Kind, inode: int, path: str, **fields: Any) -> None:
         folder_ns = self.attributes(path.rpartition("/")[0]).st_mtime_ns
@@ -243,7 +260,7 @@ class RecordedVolume(Volume):
 
     def _present_name(self, inode: int, path: str) -> str:
         """Return `path`; if that was removed, another hard link of the file, or else ``""``."""
-        if path not in self._last_names:
+        if path not in self._kept.last_names:
             return path
         if not self.links(self.attributes(path)):
             return ""

@@ -19,6 +19,7 @@ directories is one record. These operations are added:
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from itertools import takewhile
 
 import msgspec
@@ -28,6 +29,8 @@ from cluster.ledger import LedgerRecord, legible
 _RECORDS_MAX = 200_000
 _DATA_BYTES_MAX = 64 << 20
 """Limits of what is kept. Older records are dropped; the first `sequence` left shows how many."""
+_OF_THE_DISK = frozenset({"written_back", "settled", "power_off", "power_loss"})
+"""The records that are no call of anybody."""
 
 
 class Recorder:
@@ -44,6 +47,8 @@ class Recorder:
         self._sequence = 0
         self._files: dict[int, int] = {}
         self._files_seen = 0
+        self.is_foreign: Callable[[], bool] = lambda: False
+        """Whether the present call comes from Reprise or a hook, and so gets no record."""
 
     def record(
         self,
@@ -59,6 +64,8 @@ class Recorder:
         """Append one record; `inode` is 0 if the operation does not concern the content of
         a file.
         """
+        if operation not in _OF_THE_DISK and self.is_foreign():
+            return
         self._sequence += 1
         number = self._number(inode) if inode else 0
         self._records.append(
@@ -76,14 +83,6 @@ class Recorder:
         self._data_bytes += len(data)
         while len(self._records) > self._records_max or self._data_bytes > self._data_bytes_max:
             self._data_bytes -= len(self._records.popleft().data)
-
-    def take_back(self) -> None:
-        """Remove the newest removal, which turned out to be half of a rename."""
-        syncs = []  # that were under way, and have ended since
-        while (record := self._records.pop()).operation.startswith("fsync"):
-            syncs.append(msgspec.structs.replace(record, sequence=record.sequence - 1))
-        self._records += reversed(syncs)
-        self._sequence -= 1
 
     def fresh(self, inode: int) -> None:
         """Give the next record of this inode a new file number, because the inode was reused."""

@@ -13,6 +13,8 @@ from cluster.worlds.disks.mounted.spans import Span, whole_pages
 
 KEEP_SIZE, PUNCH_HOLE = 0x01, 0x02
 """Modes of fallocate(2)."""
+SHIFTING_MODES = {0x08: "FALLOC_FL_COLLAPSE_RANGE", 0x20: "FALLOC_FL_INSERT_RANGE"}
+"""Those that only ext4 has, of the disks of nodes."""
 
 _CHUNK_BYTES = 1 << 24
 _fallocate = ctypes.CDLL(None).fallocate

@@ -12,11 +12,14 @@ and two for what that model does not have:
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping
 
 import msgspec
 
 from cluster.power_loss import Below, change_entries
+
+_PASSING = "\0"
+"""The name that a file has in the middle of an exchange. No directory ever shows it."""
 
 
 class Link(msgspec.Struct, frozen=True, gc=False):
@@ -40,6 +43,8 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     come: str
     link: Link
     replaced: Link | None = None
+    is_tied: bool = False
+    """Whether it survives exactly if the change before it does."""
 
     @property
     def between(self) -> bool:
@@ -96,11 +101,15 @@ class UnsyncedNames:
         link = self.link(directory, name, inode)
         self._add((directory, ""), (directory, name), link)
 
-    def removed(self, directory: int, name: str, inode: int) -> int:
-        """Record a removed name; return the number of the change."""
+    def nameless(self, inode: int) -> Link:
+        """Return a link for a file that never had a name."""
+        return Link(self._next(), inode)
+
+    def removed(self, directory: int, name: str, inode: int) -> None:
+        """Record a removed name."""
         link = self.link(directory, name, inode)
         del self._links[directory][name]
-        return self._add((directory, name), (directory, ""), link)
+        self._add((directory, name), (directory, ""), link)
 
     def moved(self, old: Place, new: Place, inode: int, replaced: Link | None) -> None:
         """Record a rename, perhaps into another directory, perhaps over `replaced`."""
@@ -109,9 +118,14 @@ class UnsyncedNames:
         self._links.setdefault(new[0], {})[new[1]] = link
         self._add(old, new, link, replaced)
 
-    def take_back(self, number: int) -> Link:
-        """Remove the newest change, a removal that was half of a rename; return its link."""
-        return self._changes.pop(number).link
+    def exchanged(self, first: Place, second: Place, inode: int, other: int) -> None:
+        """Record that `inode` has gone from `first` to `second`, and `other` the other way."""
+        passing = (second[0], _PASSING)
+        self.moved(first, passing, inode, None)
+        for old, new, moved in ((second, first, other), (passing, second, inode)):
+            self.moved(old, new, moved, None)
+            change = self._changes[self._numbers]
+            self._changes[change.number] = msgspec.structs.replace(change, is_tied=True)
 
     def no_data(self, directory: int, name: str) -> None:
         """Treat a new name as durable: the file is a lock, not data."""
@@ -135,6 +149,33 @@ class UnsyncedNames:
             return []
         return self._settle(self._reached(directory, self._numbers if until is None else until))
 
+    def store_only(self, numbers: Collection[int], files: Mapping[int, int]) -> list[Link]:
+        """Make the changes with these `numbers` durable, and the names that `files` had up to the
+        change given for each. Of the others only those follow without which they make no sense,
+        such as the creation of their directory. Return the links whose removal is durable now.
+        """
+        inodes: set[int] = set()
+        emptied: set[int] = set()
+        places: set[Place] = set()
+        needed: list[Change] = []
+        is_tied = False
+        for change in reversed(self._changes.values()):
+            if (
+                is_tied
+                or change.number in numbers
+                or change.number <= files.get(change.link.inode, 0)
+                or change.link.inode in inodes
+                or not emptied.isdisjoint((change.source, change.target))
+                or not places.isdisjoint(_places(change))
+            ):
+                needed.append(change)
+                inodes |= {change.link.inode, change.source, change.target}
+                places.update(_places(change))
+                gone = change.replaced if change.come else change.link
+                emptied.update([gone.inode] if gone else [])
+                is_tied = change.is_tied
+        return self._settle(needed[::-1])
+
     def directory_gone(self, directory: int) -> list[Link]:
         """Record that the directory's removal is durable; return the links removed with it.
 
@@ -156,7 +197,8 @@ class UnsyncedNames:
         found: dict[int, dict[str, None]] = {}
         for change in self._changes.values():
             for directory, name in _places(change):
-                found.setdefault(directory, {})[name] = None
+                if name != _PASSING:
+                    found.setdefault(directory, {})[name] = None
         return {directory: list(names) for directory, names in found.items()}
 
     def now(self) -> Names:
@@ -196,23 +238,25 @@ class UnsyncedNames:
         self._numbers += 1
         return self._numbers
 
-    def _add(self, old: Place, new: Place, link: Link, replaced: Link | None = None) -> int:
+    def _add(self, old: Place, new: Place, link: Link, replaced: Link | None = None) -> None:
         number = self._next()
         self._changes[number] = Change(number, *old, *new, link, replaced)
-        return number
 
     def _reached(self, directory: int, newest: int) -> list[Change]:
         """Return the changes that a sync of `directory` makes durable, by the rules at the top."""
         until = {directory: newest}
         between_until = 0
         while True:
-            reached = [
-                change
-                for change in self._changes.values()
-                if change.number <= until.get(change.source, 0)
-                or change.number <= until.get(change.target, 0)
-                or (change.between and change.number <= between_until)
-            ]
+            reached, is_reached = [], False
+            for change in self._changes.values():
+                is_reached = (
+                    (change.is_tied and is_reached)
+                    or change.number <= until.get(change.source, 0)
+                    or change.number <= until.get(change.target, 0)
+                    or (change.between and change.number <= between_until)
+                )
+                if is_reached:
+                    reached.append(change)
             grown = False
             for change in reached:
                 if not change.between:
@@ -251,8 +295,10 @@ class UnsyncedNames:
             directory: {name: link for name, link in names.items() if link is not None}
             for directory, names in durable.items()
         }
+        has_survived = False
         for change in self._changes.values():
-            if survives(change):
+            has_survived = has_survived if change.is_tied else survives(change)
+            if has_survived:
                 _apply(entries, change)
         return {
             directory: {name: entries[directory].get(name) for name in names}

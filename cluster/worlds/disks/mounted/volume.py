@@ -4,9 +4,7 @@ Every operation changes the real files at once and is recorded until a sync make
 are relative to the mount point (``""``: its root). Operations raise OSError with the errno for the
 program.
 
-When the name of an open file is removed, libfuse renames the file to a hidden *last name*, because
-FUSE cannot refer to a file without a name. Here that counts as the removal of the name, and the
-last name refers to the kept file.
+A file that is open without a name is known by a *last name* (`kept_files`), until `forget`.
 
 After `power_off` every operation fails with EIO until `power_on`. Handles opened before a power
 loss stay invalid.
@@ -25,9 +23,18 @@ from cluster.worlds.disks.mounted.backing import Backing
 from cluster.worlds.disks.mounted.device import Device
 from cluster.worlds.disks.mounted.first_files import FirstFiles, Observer
 from cluster.worlds.disks.mounted.handle import Handle, is_mapped
+from cluster.worlds.disks.mounted.kept_files import KeptFiles
 from cluster.worlds.disks.mounted.recorder import Recorder
+from cluster.worlds.disks.mounted.reserved_space import ReservedSpace
 from cluster.worlds.disks.mounted.spans import Span, cutting_short
-from cluster.worlds.disks.mounted.sparse_file import KEEP_SIZE, PUNCH_HOLE, punch, undo_of
+from cluster.worlds.disks.mounted.sparse_file import (
+    KEEP_SIZE,
+    PUNCH_HOLE,
+    SHIFTING_MODES,
+    data_spans,
+    punch,
+    undo_of,
+)
 from cluster.worlds.disks.mounted.syncs import Sync, Syncs
 from cluster.worlds.disks.mounted.unsynced_bytes import APPENDS_APART, UnsyncedBytes
 from cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
@@ -35,7 +42,10 @@ from cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
 Owner = tuple[int, int] | None
 """User and group of a new file; None: those of the daemon."""
 
+PASSING_NAME = ".reprise-passing-name"
+"""A file of O_TMPFILE has it for a moment in which nothing else happens."""
 _ZERO_RANGE = 0x10
+_CREATING = os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 class Volume:
@@ -69,6 +79,8 @@ class Volume:
         """The files in which it has left zeros, or the one before if nothing came between."""
         self.first_files: list[str] = []
         """At the last power loss: the files of the first start that were never synced."""
+        self.differences: dict[str, None] = {}
+        """The calls that it has refused or ignored, unlike ext4."""
         self._last_loss = 0
         """The number of its record."""
         self._backing = backing
@@ -79,26 +91,37 @@ class Volume:
         self._names = UnsyncedNames()
         self._handles: dict[int, Handle] = {}
         self._opened = 0
-        self._kept: dict[int, int] = {}
-        """Inode -> number of its names in ``kept``, which programs do not see."""
-        self._last_names: dict[str, Link] = {}
-        self._removed_open: dict[Link, None] = {}
-        """Links of open files whose removal is durable: the file is deleted with its last name."""
+        self._kept, self.reserved = KeptFiles(backing), ReservedSpace()
+        self.real_path = self._kept.real_path
         self._syncs = Syncs(self._bytes, self._names, ext4=any_sync_stores_names, zeros=zeros)
         self._journal = self._syncs.journal
         self._first = FirstFiles(self._bytes, self._names, self._syncs, ext4=any_sync_stores_names)
-        self._hidden: tuple[str, int] | None = None
-        """Name and change number of the file that the previous operation has hidden."""
 
     # -- files ---------------------------------------------------------------------------------
 
     def create(self, path: str, flags: int, mode: int, owner: Owner) -> int:
         """Create and open a file; return the handle."""
-        real = self._backing.at(path)
-        new = os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
-        handle = Handle(os.open(real, new, mode), flags)
+        handle = Handle(os.open(self._backing.at(path), _CREATING, mode), flags)
         self._record_new("create", path, handle.inode, owner)
         return self._open(handle)
+
+    def create_nameless(
+        self, directory: str, last_name: str, flags: int, mode: int, owner: Owner
+    ) -> int:
+        """Do the same for O_TMPFILE."""
+        path = os.path.join(directory, PASSING_NAME)
+        handle = Handle(os.open(self._backing.at(path), _CREATING, mode), flags)
+        if owner is not None:
+            self._backing.give_to(path, *owner)
+        self.take_name(path, last_name)
+        return self._open(handle)
+
+    def take_name(self, path: str, last_name: str) -> None:
+        """Take the `PASSING_NAME` from a new file. No power loss brings that back."""
+        link = self._names.nameless(self.attributes(path).st_ino)
+        self._kept.keep(link, path, last_name)
+        self._kept.only_open.add(link)
+        self._begin_inode(link.inode)
 
     def open(self, path: str, flags: int) -> int:
         """Open a file; return the handle. The kernel handles O_APPEND.
@@ -106,7 +129,7 @@ class Volume:
         A file opened for writing is also opened for reading, because the content that a write
         replaces must be read.
         """
-        real = self._real_path(path)
+        real = self.real_path(path)
         access = flags & os.O_ACCMODE
         if access == os.O_RDONLY and not flags & os.O_TRUNC:
             return self._open(
@@ -125,6 +148,10 @@ class Volume:
         """Return up to `size` bytes at `offset`."""
         return os.pread(self._handle(handle).descriptor, size, offset)
 
+    def seek(self, handle: int, offset: int, whence: int) -> int:
+        """Implement SEEK_DATA and SEEK_HOLE."""
+        return os.lseek(self._handle(handle).descriptor, offset, whence)
+
     def write(
         self, path: str, handle: int, data: bytes, offset: int, flags: int | None = None
     ) -> int:
@@ -133,11 +160,13 @@ class Volume:
         `flags` are those of this write, by default those of `open`; they may ask for a sync.
         """
         file = self._handle(handle)
-        if self.device.faults:
-            data = data[: self.device.accepted(path, len(data))]
+        # ext4 finds the blocks of a mapping at the first store, and so never refuses its pages.
+        if self.device.faults and not is_mapped(flags):
+            has_blocks = self._has_blocks(file, (offset, offset + len(data)))
+            data = data[: self.device.accepted(path, len(data), has_blocks=has_blocks)]
         if self.device.room_bytes:
             growth = offset + len(data) - os.fstat(file.descriptor).st_size
-            if growth > 0:
+            if growth > 0 and not self._has_blocks(file, (offset, offset + len(data))):
                 allowed = self.device.fitting(path, self._backing.used_bytes(), growth)
                 data = data[: max(0, len(data) - growth + allowed)]
                 if not data:
@@ -154,30 +183,31 @@ class Volume:
     def truncate(self, path: str, size: int) -> None:
         """Set the length of the file to `size`."""
         flags = os.O_RDWR | os.O_NOFOLLOW | os.O_CLOEXEC
-        handle = Handle(os.open(self._real_path(path), flags), 0)
+        handle = Handle(os.open(self.real_path(path), flags), 0)
         try:
             self._truncate(path, handle, size)
         finally:
             os.close(handle.descriptor)
 
     def allocate(self, path: str, handle: int, mode: int, offset: int, length: int) -> None:
-        """Implement fallocate(2): reserve, punch holes, write zeros.
-
-        Other modes fail with EOPNOTSUPP. Reserved space is a hole in the real file: on ext4 the
-        first write to either changes the file's blocks.
-        """
-        file = self._handle(handle)
-        if self.device.faults:
-            self.device.accepted(path, length)
-        size = os.fstat(file.descriptor).st_size
-        end = offset + length
-        if mode in (PUNCH_HOLE | KEEP_SIZE, _ZERO_RANGE, _ZERO_RANGE | KEEP_SIZE):
-            if offset < min(end, size):
-                self._first.changing(file.inode)
-                self._change(path, file, (offset, min(end, size)), "write")
-                punch(file.descriptor, (offset, min(end, size)))
-        elif mode not in (0, KEEP_SIZE):
+        """Implement fallocate(2): reserve, punch holes, write zeros."""
+        file, end = self._handle(handle), offset + length
+        if mode & ~KEEP_SIZE not in (0, PUNCH_HOLE, _ZERO_RANGE) or mode == PUNCH_HOLE:
+            if name := SHIFTING_MODES.get(mode):
+                self.differences[name] = None
             raise OSError(errno.EOPNOTSUPP, "this mode of fallocate is not supported", path)
+        if self.device.faults:
+            has_blocks = bool(mode & PUNCH_HOLE) or self._has_blocks(file, (offset, end))
+            self.device.accepted(path, length, has_blocks=has_blocks)
+        size = os.fstat(file.descriptor).st_size
+        if mode & ~KEEP_SIZE and offset < min(end, size):
+            self._first.changing(file.inode)
+            self._change(path, file, (offset, min(end, size)), "write")
+            punch(file.descriptor, (offset, min(end, size)))
+        if mode & PUNCH_HOLE:
+            self.reserved.free(file.inode, offset, end)
+        else:
+            self.reserved.reserve(file.inode, (offset, end))
         self._journal.reshaped(file.inode)
         if not mode & KEEP_SIZE and end > size:
             self._truncate(path, file, end)
@@ -196,7 +226,7 @@ class Volume:
 
     def begin_directory_sync(self, path: str) -> Sync:
         """Do the same for `fsync_directory`."""
-        return self._syncs.begin_directory(os.stat(self._backing.at(path)).st_ino)
+        return self._syncs.begin_directory(self.attributes(path).st_ino)
 
     def end_sync(self, path: str, sync: Sync, *, may_fail: bool = True) -> None:
         """Make durable what `sync` covers. The power must not have been lost since it began."""
@@ -247,65 +277,56 @@ class Volume:
 
     def link(self, source: str, path: str) -> None:
         """Create a hard link."""
-        os.link(self._real_path(source), self._backing.at(path), follow_symlinks=False)
+        os.link(self.real_path(source), self._backing.at(path), follow_symlinks=False)
         inode = os.lstat(self._backing.at(path)).st_ino
         self._names.created(*self._directory_and_name(path), inode)
         self._first.name_changed()
         self._journal.touched(inode)
         self.recorder.record("link", path, inode=inode, source=self._visible_name(source))
 
-    def unlink(self, path: str) -> None:
+    def unlink(self, path: str, last_name: str = "") -> None:
         """Remove a name; the file is kept until the removal is durable."""
-        last = self._last_names.pop(path, None)
-        if last is not None:
-            if last in self._removed_open:
-                del self._removed_open[last]
-                self._delete(last)
-            return
-        self._remove("unlink", path)
+        self._remove("unlink", path, last_name)
 
-    def remove_directory(self, path: str) -> None:
+    def remove_directory(self, path: str, last_name: str = "") -> None:
         """Implement rmdir(2)."""
         self._backing.require_empty(path)
-        self._remove("rmdir", path)
+        self._remove("rmdir", path, last_name)
 
-    def hide(self, path: str, last_name: str) -> None:
-        """Remove the name of an open file; `last_name` refers to it until it is closed."""
-        number, link = self._remove("unlink", path)
-        self._last_names[last_name] = link
-        self._hidden = (path, number)
+    def forget(self, last_name: str) -> None:
+        """Note that nobody uses the file with this last name any more."""
+        link = self._kept.last_names.pop(last_name, None)
+        if link in self._kept.only_open:
+            self._kept.only_open.remove(link)
+            self._delete(link)
 
-    def rename(self, source: str, path: str) -> None:
-        """Rename a file atomically, replacing what had the new name."""
-        hidden, self._hidden = self._hidden, None
-        old, new = self._backing.at(source), self._backing.at(path)
-        inode = os.lstat(old).st_ino
+    def rename(self, source: str, path: str, last_name: str = "") -> None:
+        """Rename a file atomically. One that had the new name gets the `last_name`."""
+        inode, new = self.attributes(source).st_ino, self._directory_and_name(path)
         replaced: Link | None = None
-        if hidden is not None and hidden[0] == path:
-            replaced = self._names.take_back(hidden[1])
-            self.recorder.take_back()
+        if not os.path.lexists(self._backing.at(path)):
+            os.rename(self._backing.at(source), self._backing.at(path))
+        elif (other := self.attributes(path).st_ino) != inode:
+            replaced = self._names.link(*new, other)
+            self._kept.replace(replaced, source, path, last_name)
         else:
-            try:
-                found = os.lstat(new)
-            except FileNotFoundError:
-                pass
-            else:
-                if found.st_ino == inode:
-                    return
-                replaced = self._keep_replaced(path, found)
-        try:
-            os.rename(old, new)
-        except OSError:
-            if replaced is not None:
-                self._restore_replaced(path, replaced)
-            raise
-        self._names.moved(
-            self._directory_and_name(source), self._directory_and_name(path), inode, replaced
-        )
+            return
+        self._names.moved(self._directory_and_name(source), new, inode, replaced)
         self._first.name_changed()
         self._journal.touched(inode)
         if replaced is not None:
             self._syncs.renamed_over_another(inode)
+        self.recorder.record("rename", path, source=source)
+
+    def exchange(self, source: str, path: str) -> None:
+        """Implement RENAME_EXCHANGE. Unlike after a rename, ext4 flushes neither file."""
+        places = self._directory_and_name(source), self._directory_and_name(path)
+        inodes = self.attributes(source).st_ino, self.attributes(path).st_ino
+        self._kept.exchange(self._names.link(*places[0], inodes[0]), source, path)
+        self._names.exchanged(*places, *inodes)
+        self._first.name_changed()
+        for inode in inodes:
+            self._journal.touched(inode)
         self.recorder.record("rename", path, source=source)
 
     def fsync_directory(self, path: str) -> None:
@@ -317,29 +338,39 @@ class Volume:
         self._names.no_data(*self._directory_and_name(path))
         self.recorder.record("no_data", path)
 
-    def names(self, path: str) -> list[tuple[str, int]]:
-        """Return the names in a directory, each with its inode."""
-        with os.scandir(self._backing.at(path)) as entries:
-            return [(entry.name, entry.inode()) for entry in entries]
+    def names(self, path: str) -> list[tuple[str, int, int]]:
+        """See `Backing.names`."""
+        return self._backing.names(path)
 
     # -- attributes, durable at once ---------------------------------------------------------------
 
     def attributes(self, path: str) -> os.stat_result:
         """Implement lstat(2), except for the number of links; see `links`."""
-        return os.lstat(self._real_path(path))
+        return os.lstat(self.real_path(path))
 
     def links(self, found: os.stat_result) -> int:
         """Return the number of names that programs see."""
-        return found.st_nlink - self._kept.get(found.st_ino, 0)
+        kept = self._kept.counts.get(found.st_ino, 0)
+        return 0 if kept and stat.S_ISDIR(found.st_mode) else found.st_nlink - kept
 
     def set_attribute(self, change: Callable[[str], None], path: str) -> None:
-        """Call `change` with the real path, to set mode, owner or times."""
-        change(self._real_path(path))
+        """Call `change` with the real path, to set mode, owner, times or an extended attribute."""
+        change(self.real_path(path))
         self._journal.touched(self.attributes(path).st_ino)
+
+    def set_extended(self, path: str, name: str, value: bytes, flags: int) -> None:
+        """Implement lsetxattr(2), if the file system of the real files has it."""
+        try:
+            os.setxattr(self.real_path(path), name, value, flags, follow_symlinks=False)
+        except OSError as error:
+            if error.errno == errno.EOPNOTSUPP and name.startswith("user."):
+                self.differences["setxattr"] = None
+            raise
+        self.set_attribute(lambda _real: None, path)
 
     def read_link(self, path: str) -> str:
         """Implement readlink(2)."""
-        return os.readlink(self._backing.at(path))
+        return os.readlink(self.real_path(path))
 
     def space(self) -> os.statvfs_result:
         """Implement statvfs(2)."""
@@ -391,22 +422,19 @@ class Volume:
         """See `Backing.unsynced`."""
         return self._backing.unsynced(self._bytes, self._names)
 
-    def next_operation(self) -> None:
-        """Note that another operation than a rename begins: a file just hidden was not replaced."""
-        self._hidden = None
-
     def settle(self) -> None:
         """Make everything durable, except what a failed fsync has lost."""
         self._store_everything()
         self._first.forget()
 
     def begin_first_start(self, observer: Observer) -> None:
-        """See `first_files`."""
+        """See `first_files`. From now on the ledger has only what the program itself does."""
+        self.recorder.is_foreign = observer.is_hook
         self._first.begin(observer)
 
     def end_first_start(self, *, is_trusted: bool) -> None:
         """Make durable what hooks have written and what is old; if it `is_trusted`, everything."""
-        self._first.end(self._store, is_trusted=is_trusted)
+        self._first.end(self._delete_unless_open, is_trusted=is_trusted)
         if is_trusted:
             self._store_everything()
 
@@ -419,8 +447,7 @@ class Volume:
         self.recorder.record("settled", "")
 
     def _store(self, sync: Sync) -> None:
-        for link in self._syncs.end(sync):
-            self._delete_unless_open(link)
+        self._delete_unless_open(self._syncs.end(sync))
 
     def _open(self, handle: Handle) -> int:
         self._opened += 1
@@ -433,13 +460,14 @@ class Volume:
             raise OSError(errno.EIO, "the file was open during a power loss")
         return file
 
-    def _real_path(self, path: str) -> str:
-        last = self._last_names.get(path) if self._last_names else None
-        return self._backing.at(path) if last is None else self._backing.kept(last)
+    def _has_blocks(self, file: Handle, span: Span) -> bool:
+        size = os.fstat(file.descriptor).st_size
+        written = data_spans(file.descriptor, (span[0], min(span[1], size)))
+        return self.reserved.covers(file.inode, span, written)
 
     def _visible_name(self, path: str) -> str:
         """Return the path for the ledger: ``""`` for a file whose name was removed."""
-        return "" if path in self._last_names else path
+        return "" if path in self._kept.last_names else path
 
     def _directory_and_name(self, path: str) -> tuple[int, str]:
         directory, _, name = path.rpartition("/")
@@ -450,15 +478,23 @@ class Volume:
         if owner is not None:
             self._backing.give_to(path, *owner)
         self._names.created(*self._directory_and_name(path), inode)
+        self._begin_inode(inode)
+        self._first.name_changed()
+        self.recorder.record(operation, path, inode=inode if operation == "create" else 0)
+
+    def _begin_inode(self, inode: int) -> None:
+        """Note a new file or directory, which may have the inode of a deleted one."""
         self._first.created(inode)
         self._journal.reshaped(inode)
+        self.reserved.free(inode)
         self.recorder.fresh(inode)
-        self.recorder.record(operation, path, inode=inode if operation == "create" else 0)
 
     def _truncate(self, path: str, file: Handle, size: int) -> None:
         length = os.fstat(file.descriptor).st_size
         self._journal.touched(file.inode)
         self._syncs.truncated(file.inode, size)
+        if size <= length:
+            self.reserved.free(file.inode, size)
         if size != length:
             self._journal.reshaped(file.inode)
             self._first.changing(file.inode)
@@ -488,78 +524,44 @@ class Volume:
         if self._bytes.written_back > written_back:
             self.recorder.record("written_back", name, inode=file.inode)
 
-    def _remove(self, operation: str, path: str) -> tuple[int, Link]:
-        real = self._backing.at(path)
-        inode = os.lstat(real).st_ino
+    def _remove(self, operation: str, path: str, last_name: str) -> Link:
+        inode = self.attributes(path).st_ino
         directory, name = self._directory_and_name(path)
         link = self._names.link(directory, name, inode)
-        self._keep(link, real)
+        self._kept.keep(link, path, last_name)
         self._journal.touched(inode)
-        number = self._names.removed(directory, name, inode)
+        self._names.removed(directory, name, inode)
         self._first.name_changed()
         self.recorder.record(operation, path)
-        return number, link
-
-    def _keep(self, link: Link, real: str) -> None:
-        os.rename(real, self._backing.kept(link))
-        self._kept[link.inode] = self._kept.get(link.inode, 0) + 1
-
-    def _keep_replaced(self, path: str, found: os.stat_result) -> Link:
-        """Keep what a rename replaces.
-
-        A file gets a hard link, so that the rename stays atomic; a directory is moved.
-        """
-        link = self._names.link(*self._directory_and_name(path), found.st_ino)
-        real = self._backing.at(path)
-        if stat.S_ISDIR(found.st_mode):
-            self._backing.require_empty(path)
-            self._keep(link, real)
-        else:
-            os.link(real, self._backing.kept(link), follow_symlinks=False)
-            self._kept[link.inode] = self._kept.get(link.inode, 0) + 1
         return link
 
-    def _restore_replaced(self, path: str, link: Link) -> None:
-        """Restore what a failed rename would have replaced."""
-        os.rename(self._backing.kept(link), self._backing.at(path))
-        self._unkeep(link)
-
-    def _unkeep(self, link: Link) -> None:
-        left = self._kept.pop(link.inode, 0) - 1
-        if left > 0:
-            self._kept[link.inode] = left
-
-    def _delete_unless_open(self, link: Link) -> None:
-        """Delete what a durably removed name referred to, or do it later if a program has
-        it open.
-        """
-        if link in self._last_names.values():
-            self._removed_open[link] = None
-        else:
-            self._delete(link)
+    def _delete_unless_open(self, links: list[Link]) -> None:
+        """Delete what durably removed names referred to; `forget` does it for open files."""
+        in_use = set(self._kept.last_names.values()) if links else set()
+        for link in links:
+            if link in in_use:
+                self._kept.only_open.add(link)
+                self._delete_unless_open(self._names.directory_gone(link.inode))
+            else:
+                self._delete(link)
 
     def _delete(self, link: Link) -> None:
         """Delete a kept file or directory.
 
         Its records go first, because its inode may be reused at once.
         """
-        real = self._backing.kept(link)
         try:
-            found = os.lstat(real)
+            found = os.lstat(self._backing.kept(link))
         except FileNotFoundError:
             return  # it has a name in another directory
-        self._unkeep(link)
-        if stat.S_ISDIR(found.st_mode):
-            for removed in self._names.directory_gone(link.inode):
-                self._delete_unless_open(removed)
-            os.rmdir(real)
-            return
-        if found.st_nlink == 1:
+        if is_directory := stat.S_ISDIR(found.st_mode):
+            self._delete_unless_open(self._names.directory_gone(link.inode))
+        elif found.st_nlink == 1:
             self._syncs.gone(link.inode)
             for handle in self._handles.values():
                 if handle.inode == link.inode:
                     handle.inode = 0
-        os.unlink(real)
+        self._kept.delete(link, is_directory=is_directory)
 
     def _lose_power(self, below: Below | None, *, in_order: bool = False) -> None:
         self.losses += 1
@@ -578,11 +580,8 @@ class Volume:
         for handle in self._handles.values():
             os.close(handle.descriptor)
         self._handles.clear()
-        self._kept.clear()
-        self._last_names.clear()
-        self._removed_open.clear()
+        self._kept.lost_power()
         self._syncs.lost_power()
-        self._hidden = None
 
     def _tear_in_order(self, below: Below) -> None:
         """Keep a part. Mostly the journal has just been committed; if not, only overwrites tear."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import os
-import stat
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from itertools import pairwise
@@ -56,6 +55,8 @@ CURES = {
     _OWN_FOLDER: "give the program a folder below it, such as {data}/db",
 }
 """What is refused, and what helps a program that cannot do without."""
+UNLIKE_EXT4 = ("RENAME_WHITEOUT", "a mode of fallocate")
+"""Those of them that no kernel and no mount point would refuse on ext4."""
 
 
 class Calls:
@@ -149,8 +150,9 @@ class Calls:
             ("unlinkat", self._remove),
             ("truncate ftruncate", self._truncate),
             ("fallocate", self._allocate),
-            ("chmod", from_here(self._change_mode)),
-            ("fchmod fchmodat fchmodat2", self._change_mode),
+            ("chmod setxattr lsetxattr", from_here(self._change_attributes)),
+            ("removexattr lremovexattr", from_here(self._change_attributes)),
+            ("fchmod fchmodat fchmodat2 fsetxattr fremovexattr", self._change_attributes),
             ("fsync fdatasync", self._sync_file),
             ("msync", self._sync_mapping),
             ("sync syncfs", self._sync_all),
@@ -406,10 +408,11 @@ class Calls:
         elif os.path.isfile(path) and not os.path.islink(path):
             self._changed_outside(path)
 
-    def _change_mode(self, call: Call, folder: int, address: int, *_: int) -> None:
-        path = call.link(folder) if call.name == "fchmod" else call.path(folder, address)
+    def _change_attributes(self, call: Call, folder: int, address: int, *_: int) -> None:
+        is_open = call.name in ("fchmod", "fsetxattr", "fremovexattr")
+        path = call.link(folder) if is_open else call.path(folder, address)
         if (file := self._files.at(path)) is not None and call.carry_out() == 0:
-            self._files.add("chmod", file, mode=stat.S_IMODE(os.fstat(file.descriptor).st_mode))
+            self._files.attributes_changed(file)
 
     # -- private -----------------------------------------------------------------------------------
 

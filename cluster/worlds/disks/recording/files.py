@@ -9,6 +9,7 @@ from typing import Any, BinaryIO
 
 import msgspec
 
+from cluster.worlds.disks.extended_attributes import extended_of
 from cluster.worlds.disks.mounted.sparse_file import undo_of
 from cluster.worlds.disks.recorded_operations import ROOT, Kind, Operation, Place, TooLong
 
@@ -56,7 +57,7 @@ class Files:
 
     def scan(self) -> None:
         """Add the operations that make what the folder holds now, and a sync of all."""
-        self.add("chmod", self._root, mode=stat.S_IMODE(os.stat(self._folder).st_mode))
+        self.attributes_changed(self._root)
         waiting = [(self._root, self._folder)]
         while waiting:
             parent, folder = waiting.pop()
@@ -64,6 +65,8 @@ class Files:
                 path = f"{folder}/{name}"
                 known = self.at(path, follow=False)
                 file = self.named(path, (parent.number, name))
+                if file is not None and extended_of(file.descriptor):
+                    self.attributes_changed(file)
                 if file is not None and file.is_folder:
                     waiting.append((file, path))
                 elif file is not None and not known and not os.path.islink(path):
@@ -114,6 +117,11 @@ class Files:
         """Add a file that O_TMPFILE has made in `folder`; `link` in /proc leads to it."""
         file = self._open(link, (folder.number, UNNAMED))
         self.add("tmpfile", file, mode=stat.S_IMODE(os.fstat(file.descriptor).st_mode))
+
+    def attributes_changed(self, file: File) -> None:
+        """Add the mode and the extended attributes that a file has now."""
+        mode = stat.S_IMODE(os.fstat(file.descriptor).st_mode)
+        self.add("chmod", file, mode=mode, extended=extended_of(file.descriptor))
 
     def exchanged(self, one: Place, other: Place, **more: Any) -> None:
         """Add an exchange of two names."""

@@ -44,10 +44,10 @@ class ImagePython(msgspec.Struct, frozen=True):
         return [*tags, f"manylinux2014_{self.machine}"]
 
 
-def pins(beside: Sequence[str] = ()) -> list[str]:
-    """Return the dependencies of a node and the packages `beside`, with the installed versions."""
+def pins() -> list[str]:
+    """Return the dependencies of a node, with the installed versions."""
     encryption = _ENCRYPTION if find_spec("cryptography") is not None else ()
-    return [f"{name}=={version(name)}" for name in (*_DEPENDENCIES, *encryption, *beside)]
+    return [f"{name}=={version(name)}" for name in (*_DEPENDENCIES, *encryption)]
 
 
 def make_wheels(directory: Path, python: ImagePython) -> None:

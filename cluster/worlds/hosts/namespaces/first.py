@@ -27,11 +27,12 @@ import sys
 TYPE_CHECKING = False
 """As in `typing`, whose import would take a third of the start."""
 if TYPE_CHECKING or __package__:
-    from cluster.worlds.linux import entering, linux_calls, open_watch
+    from cluster.worlds.linux import entering, held_calls, linux_calls, open_watch
     from cluster.worlds.linux.left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
 else:
     sys.path.append(os.path.join(os.path.dirname(__file__), "../../linux"))
     import entering
+    import held_calls
     import linux_calls
     import open_watch
     from left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
@@ -71,6 +72,8 @@ if TYPE_CHECKING:
         """Whether a hook runs it, so that it is not the node's own command."""
         opened: NotRequired[str]
         """The file that gets the paths which the program opens."""
+        calls: NotRequired[int]
+        """The socket for `held_calls`."""
         entry: NotRequired[entering.Entry]
         """The container in which it runs, which has its own user, folder and programs."""
         beside: NotRequired[int]
@@ -247,6 +250,8 @@ def _become(order: Order, members: list[int]) -> NoReturn:
         for number in (signal.SIGCHLD, signal.SIGPIPE, signal.SIGINT):
             signal.signal(number, signal.SIG_DFL)
         os.setsid()
+        if "calls" in order:
+            held_calls.hold_calls(order["calls"])
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
         os.dup2(2, 1)
         if "entry" in order and "beside" not in order:

@@ -5,8 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
+from typing import IO, TYPE_CHECKING
 
 from cluster.worlds.disks.mounted.power_disk import NameRule
+from cluster.worlds.disks.mounted.unseen_calls import answer_calls
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace
 from cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
@@ -16,6 +18,9 @@ from cluster.worlds.linux.control_group import ControlGroup
 from cluster.worlds.linux.repair_journal import ChangeLog
 from cluster.worlds.system.programs import search_path
 from cluster.worlds.world import Limits
+
+if TYPE_CHECKING:
+    from cluster.worlds.hosts.namespaces.first import Order
 
 __all__ = ["DiskCrash", "Ended", "IsolatedHost", "Struck"]
 
@@ -76,6 +81,13 @@ class IsolatedHost(ProgramHost):
         with self.log.open("ab") as log:
             if order["user"] is not None and not order["alias"]:
                 os.fchown(log.fileno(), *order["user"][:2])
+            return self._start_program(order, log)
+
+    def _start_program(self, order: Order, log: IO[bytes]) -> Program:
+        if self.real_files == self.disk.mount:  # a plain folder gets all calls
+            return Program(order, self._network, log, self.before_start)
+        with answer_calls(self.disk) as channel:
+            order["calls"] = channel.fileno()
             return Program(order, self._network, log, self.before_start)
 
     def _write_boot_id(self) -> None:

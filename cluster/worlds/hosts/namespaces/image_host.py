@@ -70,7 +70,7 @@ class ImageHost(IsolatedHost):
         # The kernel marks this folder as unfit for a second mount, see `mount_layers`.
         shutil.rmtree(self.disk.source / "image/work", ignore_errors=True)
         with self.log.open("ab") as log:
-            return Program(self._order(command, environment, is_hook=is_hook), self._network, log)
+            return self._start_program(self._order(command, environment, is_hook=is_hook), log)
 
     def _launch_inside(
         self, command: Sequence[str], environment: Mapping[str, str], output: Path
@@ -78,7 +78,7 @@ class ImageHost(IsolatedHost):
         order, running = self._order(command, environment, is_hook=True), self._program
         order["beside"] = running.first_pid() if running else -1
         with output.open("ab") as log:
-            return Program(order, self._network, log)
+            return self._start_program(order, log)
 
     def _order(
         self, command: Sequence[str], environment: Mapping[str, str], *, is_hook: bool

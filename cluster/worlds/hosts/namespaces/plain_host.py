@@ -37,6 +37,10 @@ class PlainHost(ProgramHost):
     def assertions_so_far(self) -> Iterable[Write]:
         return self.assertion_writes()
 
+    async def disk_differences(self) -> list[str]:
+        """Return none: this is a disk of the machine."""
+        return []
+
     async def settle(self) -> None:
         """Do nothing: this disk loses nothing."""
 

@@ -72,6 +72,7 @@ class Program:
                 stdout=subprocess.PIPE,
                 stderr=log,
                 start_new_session=True,
+                pass_fds=[order["calls"]] if "calls" in order else [],
             )
         assert self._popen.stdin is not None
         assert self._popen.stdout is not None

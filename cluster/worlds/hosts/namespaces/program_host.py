@@ -7,7 +7,6 @@ container (`cluster.worlds.hosts.docker.system_hosts`).
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import itertools
 import os
 import shutil
@@ -384,6 +383,10 @@ class ProgramHost(ABC):
         await self._switch_off()
         await asyncio.to_thread(self._cut_power)
 
+    async def disk_differences(self) -> list[str]:
+        """See `SystemHost`."""
+        return (await asyncio.to_thread(self.disk.status)).differences
+
     async def lost_work(self) -> LostWork:
         return (await asyncio.to_thread(self.disk.status)).lost
 
@@ -401,7 +404,7 @@ class ProgramHost(ABC):
         Call it after the preparation: files that the harness or an installation wrote were never
         fsynced, and their loss would say nothing about the program.
         """
-        await asyncio.to_thread(self._settle)
+        await asyncio.to_thread(self.disk.settle)
 
     async def begin_first_start(self) -> None:
         """See `SystemHost`."""
@@ -409,7 +412,6 @@ class ProgramHost(ABC):
 
     async def end_first_start(self, *, is_trusted: bool) -> None:
         """See `SystemHost`."""
-        await asyncio.to_thread(self._pass_on_mapped_pages)
         await asyncio.to_thread(self.disk.end_first_start, is_trusted=is_trusted)
 
     def arm(self, crash: DiskCrash | None) -> None:
@@ -566,7 +568,7 @@ class ProgramHost(ABC):
 
     def _replace_disk(self, fill: Callable[[str], None]) -> None:
         """Work behind the mount, which is much faster."""
-        self._settle()
+        self.disk.settle()
         self.disk.power_loss()  # the daemon forgets the handles and inodes that it knows
         files = self.disk.source / "files"
         for entry in files.iterdir():
@@ -576,18 +578,6 @@ class ProgramHost(ABC):
         for entry, _ in entries_below(files) if owner.st_uid != os.geteuid() else ():
             os.chown(entry, owner.st_uid, owner.st_gid, follow_symlinks=False)
         time.sleep(FORGETTING_S)
-
-    def _settle(self) -> None:
-        self._pass_on_mapped_pages()
-        self.disk.settle()
-
-    def _pass_on_mapped_pages(self) -> None:
-        """Let the disk know of the pages that programs have changed through mmap."""
-        folder = os.open(self.data, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            ctypes.CDLL(None).syncfs(folder)
-        finally:
-            os.close(folder)
 
     def _apply_limits(self) -> None:
         limits, program = self._limits, self._program

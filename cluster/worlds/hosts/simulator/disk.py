@@ -114,7 +114,7 @@ class _Volume(Volume):
 
     def hidden_links(self, inode: int) -> int:
         """Return how many names of a file were removed, but not durably."""
-        return self._kept.get(inode, 0)
+        return self._kept.counts.get(inode, 0)
 
     def created(self, operation: str, path: str) -> None:
         """Record a new file or directory."""
@@ -358,6 +358,5 @@ class Disk:
         volume = self.volume
         lost = lost_work(*volume.lost, volume.zeroed, volume.first_files)
         newest, errors = volume.recorder.newest, volume.device.errors
-        return StatusReply(
-            False, volume.losses, volume.written_back, newest, lost, errors, volume.file_syncs
-        )
+        status = (False, volume.losses, volume.written_back, newest, lost, errors)
+        return StatusReply(*status, volume.file_syncs, [*volume.differences])

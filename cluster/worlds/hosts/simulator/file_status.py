@@ -5,6 +5,7 @@ Installed files are shown as they are. Reading a file does not change its time o
 
 from __future__ import annotations
 
+import errno
 import os
 import socket
 import stat
@@ -33,6 +34,7 @@ _INSTALLED_SPACE = pack(
     "7q8x3q", _EXT4, 4096, _BLOCKS, *2 * [_BLOCKS // 2], 1 << 20, 1 << 19, 255, 4096, _READ_ONLY
 )
 _REMEMBERED_MAX = 20_000
+_EXTENDED = "setxattr lsetxattr fsetxattr removexattr lremovexattr fremovexattr"
 _PLAIN = ("creat", "stat", "lstat", "fstat")
 
 _File = tuple[int, int]
@@ -161,6 +163,21 @@ class FileStatus:
                 self._attribute_changed(
                     seen_from_here(thread, *where), follows=follows or not where[1]
                 )
+
+        thread.then = returned
+
+    @handles(*_EXTENDED.split(), timed=False)
+    def _set_extended(self, thread: Thread, file: int, attribute: int, *_: int) -> None:
+        """A file system in memory has those of programs only since Linux 6.6."""
+        name = NAMES[thread.number]
+        path = seen_from_here(thread, *((file, 0) if name.startswith("f") else (AT_CWD, file)))
+
+        def returned(error: int) -> None:
+            if not error:
+                self._attribute_changed(path, follows=not name.startswith("l"))
+            elif error == -errno.EOPNOTSUPP and thread.text(attribute).startswith("user."):
+                with suppress(OSError, KeyError):  # it is on no disk
+                    self._disks[os.stat(path).st_dev].volume.differences["setxattr"] = None
 
         thread.then = returned
 

@@ -13,6 +13,7 @@ import stat
 from collections.abc import Callable
 from contextlib import suppress
 
+from cluster.worlds.disks.mounted.volume import PASSING_NAME
 from cluster.worlds.hosts.simulator.bytecode import CACHE, Bytecode
 from cluster.worlds.hosts.simulator.clock_page import ClockPage
 from cluster.worlds.hosts.simulator.disk import Disk
@@ -26,11 +27,8 @@ from cluster.worlds.hosts.simulator.socket_table import FAMILIES
 from cluster.worlds.hosts.simulator.system_calls import NAMES, NUMBERS, NotModelled, handles
 from cluster.worlds.linux.abi import AT_CWD, int32, read_file
 
-_NO_REPLACE, _EXCHANGE, _REMOVE_FOLDER, _FOLLOW, _EMPTY_PATH = 1, 2, 0x200, 0x400, 0x1000
-_PASSING_NAME = ".reprise-passing-name"
-"""A file has it for a moment in which nothing else happens. The rule of ext4 stores names in
-order, so no power loss leaves it.
-"""
+_NO_REPLACE, _EXCHANGE, _WHITEOUT = 1, 2, 4
+_REMOVE_FOLDER, _FOLLOW, _EMPTY_PATH = 0x200, 0x400, 0x1000
 _NAMELESS = os.O_TMPFILE & ~os.O_DIRECTORY
 _CREATING = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 _CHANGING = stat.S_IWUSR | stat.S_IXUSR
@@ -54,13 +52,12 @@ class Names:
         *,
         status: FileStatus,
         fifos: Fifos,
-        name_rule: str,
         step: Callable[[Thread], bool],
     ) -> None:
         self._step = step
         self._bytecode = Bytecode()
         self._files, self._world, self._page = files, world, page
-        self._status, self._fifos, self._stores_in_order = status, fifos, name_rule == "ext4"
+        self._status, self._fifos = status, fifos
         self._nameless: dict[tuple[Disk, int], int] = {}
         """Disk and inode of a file from O_TMPFILE -> the boot in which it was made."""
         self.opened: dict[str, None] = {}
@@ -136,23 +133,17 @@ class Names:
         """For O_TMPFILE, create a file and remove its name. The volume keeps it until it is closed,
         because it may get another.
         """
-        disk, path = folder[0], os.path.join(folder[1], _PASSING_NAME)
+        disk, path = folder[0], os.path.join(folder[1], PASSING_NAME)
 
         def returned(descriptor: int) -> None:
             if descriptor >= 0:
-                disk.volume.created("create", path)
                 self._files.touch(disk, inode := disk.volume.attributes(path).st_ino)
+                disk.volume.take_name(path, _last_name(inode))
+                self._nameless[disk, inode] = disk.node.boots
                 if flags & os.O_EXCL:
-                    disk.volume.unlink(path)
-                else:
-                    disk.volume.hide(path, _last_name(inode))
-                    disk.volume.next_operation()
-                    self._nameless[disk, inode] = disk.node.boots
+                    self._forget_nameless(disk, inode)
 
         if not stat.S_ISDIR(_mode(folder)) or not flags & os.O_ACCMODE or flags & os.O_CREAT:
-            return
-        if not self._stores_in_order:
-            thread.refuse("O_TMPFILE", errno.EOPNOTSUPP)
             return
         for its_disk, inode in [*self._nameless]:
             its_disk.closes.seen_at.setdefault(inode, "")
@@ -164,7 +155,7 @@ class Names:
     def _forget_nameless(self, disk: Disk, inode: int) -> None:
         disk.closes.seen_at.pop(inode, None)
         if self._nameless.pop((disk, inode)) == disk.node.boots:
-            disk.volume.unlink(_last_name(inode))
+            disk.volume.forget(_last_name(inode))
 
     def _open_and_truncate(self, thread: Thread, place: Place, flags: int) -> None:
         """Let the kernel open a file without O_TRUNC, and empty the file only if that succeeds."""
@@ -256,10 +247,12 @@ class Names:
         if not _may_change(thread, old, new) or (target[-1] == "/" and not stat.S_ISDIR(moved)):
             return
         disk, replaced = old[0], _mode(new)
-        if flags == _EXCHANGE and self._stores_in_order:
+        if flags == _EXCHANGE:
             self._exchange(thread, old, new)
         elif flags & ~_NO_REPLACE:
-            thread.refuse(f"renameat2 with the flags {flags}", errno.EINVAL)
+            if flags & ~_NO_REPLACE == _WHITEOUT:
+                disk.volume.differences["RENAME_WHITEOUT"] = None
+            thread.answer(-errno.EINVAL)
         elif not replaced or (not flags and stat.S_ISDIR(replaced) == stat.S_ISDIR(moved)):
             end = disk.begin(thread.node, "rename", old[1], new[1])
             disk.catch_up(inode := disk.volume.attributes(old[1]).st_ino)
@@ -268,16 +261,10 @@ class Names:
 
     def _exchange(self, thread: Thread, old: Place, new: Place) -> None:
         disk, first, second = old[0], old[1], new[1]
-
-        def exchange() -> None:
-            for names in ((first, _PASSING_NAME), (second, first), (_PASSING_NAME, second)):
-                disk.volume.rename(*names)
-
         is_nested = f"{first}/".startswith(f"{second}/") or second.startswith(f"{first}/")
         if _mode(new) and not is_nested:
-            self._change(
-                thread, disk.begin(thread.node, "rename", first, second), exchange, old, new
-            )
+            end = disk.begin(thread.node, "rename", first, second)
+            self._change(thread, end, lambda: disk.volume.exchange(first, second), old, new)
 
     @handles("link", "linkat")
     def _link(self, thread: Thread, *arguments: int) -> None:
@@ -376,7 +363,7 @@ def _named(thread: Thread, folder: int, address: int) -> str:
 
 
 def _last_name(inode: int) -> str:
-    return f"{_PASSING_NAME}-{inode}"
+    return f"{PASSING_NAME}-{inode}"
 
 
 def _two_paths(thread: Thread) -> tuple[str, str]:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import errno
+import os
 import resource
 from socket import AF_INET, inet_aton
 from struct import pack
 
+from cluster.worlds.disks.file_controls import control
 from cluster.worlds.hosts.namespaces.namespaces import DEVICE
+from cluster.worlds.hosts.simulator.disk import Disk
 from cluster.worlds.hosts.simulator.guests import Thread
 from cluster.worlds.hosts.simulator.system_calls import (
     ABSENT,
@@ -31,10 +34,13 @@ _NO_LIMIT = (1 << 64) - 1
 class Refusals:
     """The handlers. They take no time, so that a run is the same without a refused attempt."""
 
+    def __init__(self, disks: dict[int, Disk]) -> None:
+        """`disks` are by the number of their device."""
+        self._disks = disks
+
     @handles(*ABSENT.split(), timed=False)
     def _absent(self, thread: Thread, *_: int) -> None:
-        name = NAMES[thread.number]
-        thread.refuse(name, errno.ENOTSUP if name.endswith("xattr") else errno.ENOSYS)
+        thread.refuse(NAMES[thread.number], errno.ENOSYS)
 
     @handles(*IGNORED.split(), timed=False)
     def _ignored(self, thread: Thread, *_: int) -> None:
@@ -42,7 +48,7 @@ class Refusals:
         thread.answer(0)
 
     @handles("ioctl", timed=False)
-    def _control(self, thread: Thread, _: int, request: int, address: int, *__: int) -> None:
+    def _control(self, thread: Thread, file: int, request: int, address: int, *_: int) -> None:
         """The others would ask or change a real file system, or tell the real time."""
 
         def returned(result: int) -> None:
@@ -53,7 +59,11 @@ class Refusals:
         if request in (_GET_ADDRESS, _GET_MASK):
             thread.then = returned
         elif request >> 8 & 0xFF != _TERMINALS and request not in _OF_NETWORK:
-            thread.refuse(f"ioctl {request:#x}", errno.ENOTTY)
+            copy = thread.borrow(file)
+            if copy >= 0 and (disk := self._disks.get(os.fstat(copy).st_dev)):
+                _control_file(thread, disk, request, address)
+            else:
+                thread.refuse(f"ioctl {request:#x}", errno.ENOTTY)
 
     @handles("prctl", timed=False)
     def _keep_counter(self, thread: Thread, *_: int) -> None:
@@ -84,6 +94,18 @@ class Refusals:
     def _watch(self, thread: Thread, *_: int) -> None:
         """The kernel reports what we do for a call: for a removal, a move to a hidden folder."""
         thread.node.ignored["the exact events of inotify"] = None
+
+
+def _control_file(thread: Thread, disk: Disk, request: int, address: int) -> None:
+    given = thread.peek(address, 4).ljust(4, b"\0")
+    try:
+        answer = control(request, given, disk.volume.differences)
+    except OSError as error:
+        thread.refuse(f"ioctl {request:#x}", error.errno or errno.ENOTTY)
+        return
+    if answer:
+        thread.poke(address, answer)
+    thread.answer(0)
 
 
 def _tell_address(thread: Thread, request: int, address: int) -> None:

@@ -229,12 +229,9 @@ class Supervisor:
         transfers = Transfers(sockets, files, streams.writes_outside)
         status = FileStatus(files, world, page.clock, sockets.tcp)
         fifos = Fifos(scheduler, waits)
-        rule = self._simulation.name_rule
-        self.names = Names(
-            files, world, page, status=status, fifos=fifos, name_rule=rule, step=scheduler.step
-        )
+        self.names = Names(files, world, page, status=status, fifos=fifos, step=scheduler.step)
         parts = [streams, receives, transfers, SocketOptions(sockets.tcp)]
-        parts += [self.names, status, Facts(page.clock), Refusals(), self._timers]
+        parts += [self.names, status, Facts(page.clock), Refusals(files.disks), self._timers]
         parts += [Futexes(scheduler, waits), ChildrenAndLocks(scheduler, waits)]
         parts += [page, self._spins, AsynchronousIO(scheduler, waits, self.tracer.handler_of)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
@@ -416,8 +413,9 @@ class Supervisor:
         """Let a node's disk note from now on who writes, and when."""
 
         def is_hook() -> bool:
-            assert self._running is not None
-            return self._running.node is self._clients or self._running.process.program.is_hook
+            if (thread := self._running) is None:
+                return False
+            return thread.node is self._clients or thread.process.program.is_hook
 
         self.disks[name].volume.begin_first_start(Observer(lambda: self.clock[NOW], is_hook))
 

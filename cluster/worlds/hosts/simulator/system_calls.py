@@ -37,11 +37,10 @@ REPLACED = "rseq clone3 statx"
 """These fail with ENOSYS, without a stop: they are frequent, and the C library makes older ones."""
 
 ABSENT = """
-openat2 fchmodat2 copy_file_range io_pgetevents io_uring_setup futex_waitv perf_event_open bpf
+openat2 fchmodat2 io_pgetevents io_uring_setup futex_waitv perf_event_open bpf
 userfaultfd ptrace mbind set_mempolicy get_mempolicy move_pages migrate_pages ioprio_get
 sched_getattr sched_setattr name_to_handle_at add_key request_key keyctl adjtimex clock_adjtime
-setxattr lsetxattr fsetxattr removexattr lremovexattr fremovexattr landlock_create_ruleset cachestat
-map_shadow_stack statmount listmount tee vmsplice
+landlock_create_ruleset cachestat map_shadow_stack statmount listmount tee vmsplice
 """
 """These fail as on an old kernel; most programs then use others. See `refusals`."""
 

@@ -1,4 +1,6 @@
-"""sendfile and splice. Neither may block in the kernel, nor write to a disk past its model."""
+"""sendfile, splice and copy_file_range. None may block in the kernel, or write to a disk past its
+model.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ from cluster.worlds.hosts.simulator.guests import Thread
 from cluster.worlds.hosts.simulator.sockets import Sockets
 from cluster.worlds.hosts.simulator.system_calls import handles
 from cluster.worlds.hosts.simulator.waits import READY, SIGNALLED, TIMED_OUT
-from cluster.worlds.linux.abi import call
+from cluster.worlds.linux.abi import call, int32
 
 _PART_MAX, _FILE_PART_MAX = 1 << 18, 1 << 26
 _STREAMS = (S_IFIFO, S_IFSOCK)
@@ -72,6 +74,26 @@ class Transfers:
             source.advance(self._store(thread, target, data))
         elif target.kind == S_IFREG:
             self._writes_outside(thread, target.found)
+
+    @handles("copy_file_range")
+    def _copy_range(self, thread: Thread, *arguments: int) -> None:
+        if min(thread.borrow(arguments[0]), thread.borrow(arguments[2])) < 0:
+            return
+        source, target = _Side(thread, *arguments[:2]), _Side(thread, *arguments[2:4])
+        if source.kind != S_IFREG or target.kind != S_IFREG or int32(arguments[5]):
+            return  # the kernel refuses it
+        if not self._files.on_disk(target.found):
+            self._writes_outside(thread, target.found)
+        elif _obstacle(thread, source, target):
+            thread.answer(-errno.EBADF)
+        elif min(source.offset(), target.offset()) < 0:
+            thread.answer(-errno.EINVAL)
+        else:
+            size = min(arguments[4] % (1 << 64), _FILE_PART_MAX, source.found.st_size)
+            written = self._store(thread, target, os.pread(source.copy, size, source.offset()))
+            source.advance(written)
+            if target.pointer:
+                target.advance(written)
 
     def _stream(self, thread: Thread, source: _Side, target: _Side, count: int, sent: int) -> None:
         """Go on with a sendfile to a socket or a pipe."""

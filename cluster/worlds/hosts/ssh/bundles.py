@@ -54,8 +54,6 @@ finally:
 """
 _FOLDER = "$HOME/.reprise/bundles/{}"
 """Expanded by the shell on the host."""
-_EXTRA = ("mfusepy",)
-"""Needed by nodes on mounted disks, besides a node's own dependencies."""
 
 
 class HostPython(msgspec.Struct, frozen=True):
@@ -158,7 +156,7 @@ def _clock_library(python: ImagePython) -> Path | None:
 
 
 def _dependencies(python: ImagePython) -> tuple[str, bytes]:
-    wanted = pins(_EXTRA)
+    wanted = pins()
     words = "\0".join([*wanted, python.version, python.machine, str(python.glibc)])
     name = f"dependencies-{hashlib.sha256(words.encode()).hexdigest()[:12]}"
     cached = cache_folder() / f"{name}.tar.gz"

@@ -142,6 +142,7 @@ class SystemCommands(NodeCommands):
         """Call a method of the host that needs no more than numbers: kill, pause, settle ..."""
         if what not in (
             "begin_first_start",
+            "disk_differences",
             "disk_heal",
             "keep_disk",
             "kill",

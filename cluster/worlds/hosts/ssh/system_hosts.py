@@ -250,6 +250,9 @@ class RemoteHost:
         await self.kill()
         await self._do("lose_power")
 
+    async def disk_differences(self) -> list[str]:
+        return [*await self._do("disk_differences")]
+
     async def lost_work(self) -> LostWork:
         return msgspec.convert(await self._do("lost_work"), prepared(LostWork))
 

@@ -108,8 +108,49 @@ def test_the_file_of_a_hook_stays_with_its_name(tmp_path, ext4):
     start.put("settings", by_hook=True)
     start.put("key")
 
-    assert start.left() == {"settings": b"1"} | ({"key": b""} if ext4 else {})
+    assert start.left() == {"settings": b"1"}
     assert start.volume.first_files == ["key"]
+
+
+@both_models
+def test_a_hook_stores_only_the_names_that_its_file_needs(tmp_path, ext4):
+    """These are its folder, and the program's own file if it writes to that."""
+    start = Start(tmp_path, ext4=ext4)
+    start.put("marker")
+    start.put("shared")
+    for folder in ("unused", "in"):
+        start.volume.make_directory(folder, 0o700, None)
+    start.put("in/key")
+    start.put("in/settings", by_hook=True)
+    start.is_hook = True
+    start.write("shared", 1)
+    start.volume.end_first_start(is_trusted=False)
+    start.volume.power_loss(None)
+
+    left = [name for folder in ("", "in") for name, *_ in start.volume.names(folder)]
+    assert sorted(left) == ["in", "settings", "shared"]
+
+
+def test_what_the_program_adds_to_the_file_of_a_hook_can_be_lost(tmp_path):
+    """The hook has made only its first byte."""
+    start = Start(tmp_path)
+    start.put("log", by_hook=True)
+    start.write("log", 1)
+
+    assert start.left() == {"log": b"1"}
+
+
+def test_the_ledger_has_nothing_that_a_hook_or_the_harness_does(tmp_path):
+    """Crash points are learned from it, and a wipe is no operation of the program."""
+    start = Start(tmp_path)
+    start.put("journal")
+    before = start.volume.recorder.since(0)
+    start.put("note", by_hook=True)
+    start.is_hook = True
+    start.volume.unlink("journal")
+
+    assert before
+    assert start.volume.recorder.since(0) == before
 
 
 @pytest.mark.parametrize("is_trusted", [True, False])

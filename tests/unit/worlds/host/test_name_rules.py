@@ -34,7 +34,7 @@ def content(volume: Volume) -> dict[str, bytes]:
     """What is left after a power loss."""
     volume.power_loss(None)
     found = {}
-    for name, _ in volume.names(""):
+    for name, *_ in volume.names(""):
         handle = volume.open(name, os.O_RDONLY)
         found[name] = volume.read(handle, 100, 0)
         volume.release(handle)

@@ -26,7 +26,7 @@ def volume(tmp_path):
 def tree(volume, path=""):
     """Path -> bytes (None: a directory) of everything visible."""
     found = {}
-    for name, _ in volume.names(path):
+    for name, *_ in volume.names(path):
         at = f"{path}/{name}" if path else name
         if stat.S_ISDIR(volume.attributes(at).st_mode):
             found[at] = None
@@ -159,35 +159,46 @@ def test_an_open_file_without_a_name_goes_with_its_last_handle(volume, tmp_path)
     """
     handle = write(volume, "a", b"x")
     sync(volume)
-    volume.hide("a", ".fuse_hidden1")
+    volume.unlink("a", "/last")
     volume.fsync_directory("")
-    volume.write(".fuse_hidden1", handle, b"y", 1)
+    volume.write("/last", handle, b"y", 1)
 
     assert volume.read(handle, 9, 0) == b"xy"
-    assert volume.links(volume.attributes(".fuse_hidden1")) == 0
+    assert volume.links(volume.attributes("/last")) == 0
     assert volume.unsynced() == ([], [])
     volume.release(handle)
-    volume.unlink(".fuse_hidden1")
+    volume.forget("/last")
     assert list((tmp_path / "source" / "kept").iterdir()) == []
 
 
-def test_a_hidden_target_belongs_to_the_rename_behind_it(volume):
-    """Hiding and renaming over the name are one change when nothing came between, and two when
-    something did.
-    """
-    for between, outcomes in ((False, {b"old", b"new"}), (True, {b"old", b"new", None})):
-        seen = set()
-        for seed in range(20):
-            volume.release(write(volume, "a", b"old"))
-            volume.release(write(volume, "b", b"new"))
-            sync(volume)
-            volume.hide("a", ".fuse_hidden1")
-            if between:
-                volume.next_operation()
-            volume.rename("b", "a")
-            volume.power_loss(random.Random(seed).randrange)
-            seen.add(tree(volume).get("a"))
-        assert seen == outcomes
+def outcomes_of(volume, change):
+    """Return what ``a`` and ``in/b`` can hold after `change` and a power loss."""
+    volume.make_directory("in", 0o700, None)
+    seen = set()
+    for seed in range(20):
+        volume.release(write(volume, "a", b"old"))
+        volume.release(write(volume, "in/b", b"new"))
+        volume.settle()
+        change()
+        volume.power_loss(random.Random(seed).randrange)
+        left = tree(volume)
+        assert left.keys() <= {"a", "in", "in/", "in/b"}
+        seen.add((left.get("a"), left.get("in/b")))
+    return seen
+
+
+def test_a_rename_over_an_open_file_is_one_change(volume):
+    """No power loss leaves the name without a file."""
+    seen = outcomes_of(volume, lambda: volume.rename("in/b", "a", "/last"))
+
+    assert seen == {(b"old", b"new"), (b"new", None)}
+
+
+def test_an_exchange_is_one_change(volume):
+    """Both names change or neither, although each change of a name is drawn by itself."""
+    seen = outcomes_of(volume, lambda: volume.exchange("a", "in/b"))
+
+    assert seen == {(b"old", b"new"), (b"new", b"old")}
 
 
 def test_a_dead_handle_never_meets_a_new_file(volume):
