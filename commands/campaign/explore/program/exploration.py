@@ -29,7 +29,7 @@ from cluster.worlds.disks.crash_images.image_files import opened_disk
 from cluster.worlds.disks.crash_images.losses import CrashState
 from cluster.worlds.disks.crash_images.replayed_disk import UNSYNCED_MAX, ReplayedDisk
 from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Fault
-from cluster.worlds.disks.recording.calls import COPY_ACROSS
+from cluster.worlds.disks.recording.calls import COPY_ACROSS, UNLIKE_EXT4
 from cluster.worlds.disks.recording.source_lines import SourceLines, missing_tools
 from commands.campaign.explore.callers import Callers
 from commands.campaign.explore.cause_stories import Stories
@@ -409,13 +409,20 @@ class Explorer:
             result.remarks.append("sync_file_range makes nothing durable, as its manual page warns")
 
     def _judge_the_check(self, first: FirstRun) -> None:
+        """Try it on disks that it must reject, or a pass would say nothing."""
         remarks, start = self._result.remarks, first.recording.start
+        accepted = ""
         if self.workers.ask(Trials.accepts, None):
-            remarks.append("--check also accepts an empty disk, so it proves little")
+            accepted = "an empty disk"
         elif self._request.steps.prepare and self.workers.ask(Trials.accepts, start):
-            remarks.append(
-                "--check also accepts the whole output with none of its writes, so it proves little"
+            accepted = "the whole output with none of its writes"
+        if accepted and self.workers.ask(Trials.accepts_garbage):
+            self._result.unknown.append(
+                f"--check accepts {accepted}, and files of random bytes too; "
+                "let it read from {data} what {output} says was written, and fail if that is wrong"
             )
+        elif accepted:
+            remarks.append(f"--check also accepts {accepted}, so it proves little")
         if not self.workers.private:
             remarks.append("this machine allows no user namespaces, so one core was used")
         if first.claimed:
@@ -476,6 +483,11 @@ class Explorer:
         if self._missed:
             result.left_out.append(f"{self._missed:,} errors of calls that did not come again")
         fails = not all(cause.accepted for cause in result.causes)
+        refused = [what for what in disk.recording.refused if what in UNLIKE_EXT4]
+        if fails and refused:
+            fails = False
+            doubt = f"Reprise refused {', '.join(refused)}, unlike ext4, which may be the cause"
+            result.unknown.insert(0, doubt)
         lines = [line for cause in result.causes for line in cause.story if line.number]
         if (tools := missing_tools()) and not all(line.source for line in lines):
             result.remarks.append(f"source lines of compiled programs need {tools}")

@@ -9,6 +9,7 @@ from collections.abc import Hashable, Iterable, Iterator
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
+from random import Random
 
 import msgspec
 
@@ -122,6 +123,15 @@ class Trials:
         output = self._disk.output
         image = Image() if point is None else image_of(self._disk, CrashState(point))
         return not self._check_image(image, output)[0].symptom
+
+    def accepts_garbage(self) -> bool:
+        """Return whether the check accepts the whole output with random bytes in all files."""
+        image = image_of(self._disk, CrashState(len(self._disk.operations))).copy()
+        garbage = Random(0).randbytes  # noqa: S311 - it must repeat
+        for _, _, content in image.files.values():
+            for first, _, data in [*content.pieces((0, content.size))]:
+                content.write(first, garbage(len(data)))
+        return not self._check_image(image, self._disk.output)[0].symptom
 
     def outside_read(self) -> set[str]:
         """Return the run's files outside the folder on which a check has depended."""
