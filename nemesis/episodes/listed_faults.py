@@ -164,7 +164,7 @@ IDLE_RESTARTS: Final[ListedFault] = Fault(
     applies=_is_tested,
     needs=("kill", "hold-writes"),
     steps=EntryAuthor.idle_restarts,
-    effect=Effect("kill"),
+    effect=Effect("kill", needs_each_step=True),
     cost_s=4,
     roles="none",
 )
@@ -218,7 +218,7 @@ REPLAY: Final[ListedFault] = Fault(
     applies=lambda target: target.is_cluster,
     needs=("kill", "hold-writes"),
     steps=EntryAuthor.replays,
-    effect=Effect("kill"),
+    effect=Effect("kill", needs_each_step=True),
     cost_s=3,
 )
 CLOCK_WAS_AHEAD: Final[ListedFault] = Fault(
@@ -226,7 +226,7 @@ CLOCK_WAS_AHEAD: Final[ListedFault] = Fault(
     applies=lambda target: target.is_cluster,
     needs=("kill", "jump-clock"),
     steps=EntryAuthor.clock_was_ahead,
-    effect=Effect("clock-set"),
+    effect=Effect("clock-set", needs_each_step=True),
     cost_s=4,
     roles="none",
 )
@@ -244,7 +244,7 @@ MEMBER_IS_OUT: Final[ListedFault] = Fault(
     applies=lambda target: target.is_cluster and target.scope.starts_in_parts,
     needs=("remove",),
     steps=EntryAuthor.members_out,
-    effect=Effect("remove"),
+    effect=Effect("remove", needs_each_step=True),
     cost_s=10,
     roles="none",
 )
@@ -253,7 +253,7 @@ MINORITY_IS_DOWN: Final[ListedFault] = Fault(
     applies=lambda target: target.is_majority_promised and len(target.scope.nodes) > 2,
     needs=("kill",),
     steps=EntryAuthor.minority_down,
-    effect=Effect("kill"),
+    effect=Effect("kill", needs_each_step=True),
     cost_s=5,
     roles="none",
 )
@@ -262,7 +262,7 @@ SILENCE_AFTER_MAINTENANCE: Final[ListedFault] = Fault(
     applies=lambda target: target.is_cluster,
     needs=("kill", "hold-writes"),
     steps=operator_steps.silence_after_maintenance,
-    effect=Effect("kill", maintenance_worked),
+    effect=Effect("kill", maintenance_worked, needs_each_step=True),
     cost_s=5,
     roles="none",
     at_maintenance=True,
@@ -272,7 +272,7 @@ SILENCE_AFTER_NEW_MEMBERS: Final[ListedFault] = Fault(
     applies=lambda target: target.is_cluster and target.scope.starts_in_parts,
     needs=("remove", "kill", "hold-writes"),
     steps=operator_steps.silence_after_new_members,
-    effect=Effect("remove"),
+    effect=Effect("remove", needs_each_step=True),
     cost_s=12,
     roles="none",
 )
@@ -305,7 +305,7 @@ WIPE: Final[ListedFault] = Fault(
     applies=lambda target: target.is_cluster and target.scope.fails_over,
     needs=("wipe", "kill", "hold-writes"),
     steps=operator_steps.wipe,
-    effect=Effect("disk-empty"),
+    effect=Effect("disk-empty", needs_each_step=True),
     cost_s=6,
 )
 RESTORE: Final[ListedFault] = Fault(
@@ -313,7 +313,7 @@ RESTORE: Final[ListedFault] = Fault(
     applies=lambda target: _is_tested(target) and target.is_main,
     needs=(RESTORE_BACKUP, "kill", "hold-writes"),
     steps=operator_steps.restore,
-    effect=Effect("kill", counted(RESTORES)),
+    effect=Effect("kill", counted(RESTORES), needs_each_step=True),
     cost_s=9,
     roles="leader",
 )

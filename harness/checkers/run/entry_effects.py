@@ -1,15 +1,16 @@
 """Counts what the episodes of a run achieved, and which faults of the list took effect."""
 
+import shlex
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.run import episode_facts as names
 from harness.checkers.run.episode_facts import COUNTS, ENTRY, INSTALLS, PLACES
-from harness.checkers.run.missed_faults import begun_faults
-from harness.checkers.run.struck_faults import struck_faults
+from harness.checkers.run.missed_faults import begun_faults, has_each_step_struck
+from harness.checkers.run.struck_faults import StruckFault, struck_faults
 from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS
 from harness.list_entries import IDLE, ChildPlace, fault_and_place, is_in_install, target_and_fault
@@ -42,6 +43,8 @@ class Effect:
     sign: Sign | None = None
     may_find_nothing: bool = False
     """Whether an episode without its sign had nothing to strike, so that another would not help."""
+    needs_each_step: bool = False
+    """Whether it is a sequence of faults, of which none may be missing."""
 
     def __post_init__(self) -> None:
         if self.fault not in get_args(Struck) and (self.fault or not self.sign):
@@ -68,9 +71,9 @@ def crashed_at_its_place(done: Mapping[str, Any]) -> bool:
 
 
 def maintenance_worked(done: Mapping[str, Any]) -> bool:
-    """Each operation that has failed has also succeeded."""
-    failed = [name for name in done["counts"] if name.startswith("failed ")]
-    return all(done["counts"].get(name.removeprefix("failed ")) for name in failed)
+    """The episode has asked for operations, and each has succeeded at some node."""
+    asked = [words[2] for words in map(shlex.split, done["steps"]) if words[0] == "maintain"]
+    return bool(asked) and all(done["counts"].get(f"maintenance {name}") for name in asked)
 
 
 def ran_to_its_end(done: Mapping[str, Any]) -> bool:
@@ -122,8 +125,7 @@ def _of_entries(run: Run, effect_of: Callable[[str], Effect | None]) -> dict[str
         if value.get("messages"):
             tried = facts[names.MESSAGES_TRIED].setdefault(value[ENTRY], {})
             tried.update(dict.fromkeys(value["messages"], 1))
-        struck = {one.fault for one in begun.struck}
-        for fact in _facts_of_entry(value, effect_of(value[ENTRY]), struck):
+        for fact in _facts_of_entry(value, effect_of(value[ENTRY]), begun.struck):
             facts[fact][value[ENTRY]] = 1
     for target, places in facts.get(PLACES, {}).items():
         facts[PLACES][target] = dict(places)
@@ -131,15 +133,17 @@ def _of_entries(run: Run, effect_of: Callable[[str], Effect | None]) -> dict[str
 
 
 def _facts_of_entry(
-    done: Mapping[str, Any], effect: Effect | None, struck: Collection[str]
+    done: Mapping[str, Any], effect: Effect | None, struck: Sequence[StruckFault]
 ) -> list[str]:
-    """Return the facts that count an entry, during which these kinds of fault have `struck`."""
+    """Return the facts that count an entry, during which these faults have `struck`."""
     if effect is None:  # no fault of the list has this name
         return []
     place = fault_and_place(target_and_fault(done[ENTRY])[1])[1]
     has_sign = effect.sign is None or effect.sign(done)
     is_at_place = not is_in_install(place) or installed()(done)
-    has_struck = has_sign and is_at_place and (effect.fault is None or effect.fault in struck)
+    has_fault = effect.fault is None or any(fault.fault == effect.fault for fault in struck)
+    is_whole = not effect.needs_each_step or has_each_step_struck(done, struck)
+    has_struck = has_sign and is_at_place and has_fault and is_whole
     facts = [names.ENTRIES_BEGUN, *[names.ENTRIES_STRUCK] * has_struck]
     if done.get("is_cut_short") or done.get("messages_left"):
         return facts

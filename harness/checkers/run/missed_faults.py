@@ -7,6 +7,7 @@ failure (`nemesis.episodes.failed_steps`).
 """
 
 import shlex
+from collections import deque
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
@@ -62,6 +63,12 @@ _OF_STEPS: Final[Mapping[str, Sequence[str]]] = {
     "hold-message": ("hold",),
 }
 """The same for the steps of an episode."""
+
+_OF_SEQUENCES: Final[Mapping[str, Sequence[str]]] = {
+    "power": ("power",),
+    **{verb: _OF_STEPS[verb] for verb in ("kill", "stop", "remove", "wipe", "slow-disk")},
+}
+"""The steps of which the sequences of faults on the list are made."""
 
 _AIMED_STEPS: Final = {
     **dict.fromkeys(("arm", "arm-disk", "arm-log", "arm-point"), "crash points"),
@@ -178,3 +185,24 @@ def _missed_step(begun: Begun) -> str:
         elif verb in _OF_STEPS and kinds.isdisjoint(_OF_STEPS[verb]):
             return str(step)
     return ""
+
+
+def has_each_step_struck(done: Mapping[str, Any], struck: Sequence[StruckFault]) -> bool:
+    """Return whether each crash, removal, wipe and slow disk among the steps of an episode has a
+    fault of its own among those that have `struck`, in the order of the steps.
+    """
+    left = deque(struck)
+    for verb, *arguments in map(shlex.split, done["steps"]):
+        if verb not in _OF_SEQUENCES:
+            continue
+        role, hit = arguments[0], set[str]()
+        is_named = role in done["nodes"]
+        while len(hit) < (len(done["nodes"]) if role == "all" else 1):
+            if not left:
+                return False
+            fault = left.popleft()
+            if fault.fault in _OF_SEQUENCES[verb] and (fault.target == role or not is_named):
+                hit.add(fault.target)
+        if verb == "remove" and left and left[0].fault == "kill" and left[0].target in hit:
+            left.popleft()  # a removal ends with this kill
+    return True

@@ -63,7 +63,7 @@ def facts_of(*entries, faults=(*ALL_FAULTS, "kill", "power"), **completion):
     """
     history, trace = [], []
     for number, entry in enumerate(entries):
-        done = {"counts": {}, "nodes": ["n1"], "struck": {"n1": "there"}, **completion}
+        done = {"counts": {}, "steps": [], "nodes": ["n1"], "struck": {"n1": "there"}, **completion}
         for at_ns, value in ((10 * number, {}), (10 * number + 9, done)):
             fields = {"f": "episode", "time_ns": at_ns, "value": {"entry": entry, **value}}
             history.append(Operation(process=NEMESIS, type="info", **fields))
@@ -512,8 +512,8 @@ def test_a_pass_is_thin_until_the_list_is_done():
         (f"kill {LOG}", {"faults": ("kill",)}, "tried"),
         (f"kill {LOG}", {"faults": ("kill",), "struck": {}}, "no effect"),
         (f"power loss {LOG}", {"faults": (), "nodes": [], "struck": {}}, "no effect"),
-        ("maintenance", {"counts": {"failed maintenance a": 1, "maintenance a": 2}}, "tried"),
-        ("maintenance", {"counts": {"failed maintenance a": 1, "maintenance b": 2}}, "no effect"),
+        ("maintenance", {"steps": ["maintain all a"], "counts": {"maintenance a": 2}}, "tried"),
+        ("maintenance", {"steps": ["maintain all a"], "counts": {"maintenance b": 2}}, "no effect"),
         ("clean stop", {"faults": ("kill",)}, "no effect"),
         ("kill of child 2 while busy", {"faults": (), "nodes": []}, "no effect"),
         ("kill of child 2 while idle", {"faults": (), "nodes": []}, "nothing to strike"),
