@@ -103,3 +103,19 @@ def test_without_a_comparison_there_is_no_pass():
     verdict = judged(builder)
     assert verdict.valid == "unknown"
     assert verdict.facts["hashes_compared"] == 0
+
+
+def test_a_majority_that_has_restarted_is_blamed_and_not_the_replica_that_has_not():
+    """Only n3 has applied the entry to a state that is known to be right."""
+    builder = TraceBuilder()
+    first = builder.put()
+    for node in ("n1", "n2"):
+        builder.stop(node, "power")
+        builder.start(node, have=first, replay=False)
+    for value in (1, 2):
+        index = builder.propose(builder.put_data("x", value))
+        builder.apply("n1", index, state_hash=7 + value)
+        builder.apply("n2", index, state_hash=7 + value)
+        builder.apply("n3", index)
+
+    assert [found["node"] for found in judged(builder).evidence] == ["n1", "n2"] * 2

@@ -1,9 +1,8 @@
 """Checks replica agreement and snapshot fidelity: equal applied index, equal state hash.
 
 Nodes report a state hash when they apply an entry, take or install a snapshot, and at the end of
-the run. Where hashes for one (group, index) differ, the state that most nodes had is taken as the
-right one. A hash of 0 means
-"recovering" and is skipped, and so is a replica whose row was corrupted on purpose
+the run. Where hashes for one (group, index) differ, `right_states` says which is right. A hash of 0
+means "recovering" and is skipped, and so is a replica whose row was corrupted on purpose
 (``reg.row_corrupt``) until its store is rebuilt. The verdict is unknown if no two incarnations
 could be compared.
 """
@@ -17,13 +16,11 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.disk_faults import ROW_CORRUPT
 from harness.checkers.evidence import EVIDENCE_MAX, LastCrash, finding
 from harness.checkers.memberships import members_at
+from harness.checkers.reference.raft.right_states import Report, right_states
 from harness.checkers.traits import Traits
 
 _Incarnation = tuple[str, int]
 """(node, incarnation) that reported a hash."""
-
-_Report = Applied | Installed | SnapshotTaken
-"""Events with a state hash."""
 
 
 class Agreement:
@@ -91,11 +88,11 @@ class Agreement:
     def _mismatch_findings(
         self, run: Run, mismatches: AbstractSet[tuple[int, int]]
     ) -> list[dict[str, Any]]:
-        """Return a finding for each event with another state than most nodes had at its entry."""
+        """Return a finding for each event with another state than the right one at its entry."""
         states: dict[tuple[int, int], dict[int, dict[str, None]]] = {}
-        events = [
-            event for event in _reports(run.trace, {}) if (event.group, event.index) in mismatches
-        ]
+        all_reports = [*_reports(run.trace, {})]
+        right = right_states(all_reports)
+        events = [event for event in all_reports if (event.group, event.index) in mismatches]
         for event in events:
             known = states.setdefault((event.group, event.index), {})
             known.setdefault(event.state_hash, {})[event.node] = None
@@ -110,7 +107,7 @@ class Agreement:
             if seen is not report:
                 continue
             known = states[report.group, report.index]
-            expected = max(known, key=lambda state_hash: len(known[state_hash]))
+            expected = right[report.group, report.index]
             if report.state_hash != expected:
                 others = list(known[expected])
                 evidence.append(self._mismatch_finding(report, expected, others, crashes))
@@ -118,7 +115,7 @@ class Agreement:
         return evidence
 
     def _mismatch_finding(
-        self, event: _Report, expected: int, others: list[str], crashes: LastCrash
+        self, event: Report, expected: int, others: list[str], crashes: LastCrash
     ) -> dict[str, Any]:
         invariant, text = _HASH_EVENTS[type(event)]
         others = [node for node in others if node != event.node] or ["before"]
@@ -134,7 +131,7 @@ class Agreement:
         )
 
 
-def _reports(trace: Sequence[Event], corrupt: dict[tuple[str, int], None]) -> Iterator[_Report]:
+def _reports(trace: Sequence[Event], corrupt: dict[tuple[str, int], None]) -> Iterator[Report]:
     """Yield the events that report a state. `corrupt` is kept up to date: replicas whose row was
     corrupted on purpose are left out until their store is rebuilt.
     """
