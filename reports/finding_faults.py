@@ -89,21 +89,34 @@ def with_both_ends(events: Sequence[Event], trace: Sequence[Event]) -> dict[int,
         # One heal ends many faults, also those that have nothing to do with the finding.
         if id(begin) not in present and (id(end) not in present or isinstance(end, Fault)):
             continue
-        words[id(begin)] = _beginning(fault, words.get(id(begin), ""))
+        words[id(begin)] = _beginning(fault, words.get(id(begin), ""), trace)
         if end is not None:
             words[id(end)] = _ending(fault, end, words.get(id(end), ""))
     return words
 
 
-def _beginning(fault: PairedFault, earlier: str) -> str:
+def _beginning(fault: PairedFault, earlier: str, trace: Sequence[Event]) -> str:
     """Return the words for a beginning, which has `earlier` ones if it ends another fault."""
     if not isinstance(fault.begin, Fault):
         words = earlier or event_phrase(fault.begin)
-        return words + ("" if fault.end else "; it is not started again")
+        if fault.end:
+            return words
+        has_tried = _has_later_exit(fault.begin, trace)
+        return f"{words}; {'no later start succeeds' if has_tried else 'it is not started again'}"
     words = f"{earlier}{'; ' if earlier else ''}{fault_phrase(fault.begin)}"
     if not fault.lasts:
         return words
     return f"{words} begins" + ("" if fault.end else ", and lasts to the end")
+
+
+def _has_later_exit(crash: Event, trace: Sequence[Event]) -> bool:
+    """A node of the reference cluster that fails while it reads its disk reports no start."""
+    return any(
+        isinstance(event, Stopped)
+        and event.node == crash.node
+        and event.incarnation > crash.incarnation
+        for event in trace
+    )
 
 
 def _ending(fault: PairedFault, end: Event, earlier: str) -> str:

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from cluster.rules import FIRST, Rules
+from cluster.rules import NEWEST_RULES, Rules
 from cluster.worlds.world import World
 
 
@@ -40,5 +40,5 @@ def settings_of(world: World) -> RunSettings:
 
 
 def rules_of(world: World) -> Rules:
-    """Return the rules of `world`. Steps for the reference cluster keep their first meaning."""
-    return getattr(world, "rules", Rules(FIRST))
+    """Return the rules of `world`. The reference cluster has the newest."""
+    return getattr(world, "rules", NEWEST_RULES)

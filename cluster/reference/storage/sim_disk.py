@@ -59,6 +59,9 @@ class _SimFile:
         if disk.rules:
             data, full = disk.faults.fitting(inode.called, data)
             offset = disk.faults.landing(inode.called, offset)
+            if not data:  # nothing has changed, so nothing needs an fsync
+                disk.elapsed_ns += disk.write_ns
+                raise _no_space(inode)
         content = inode.content
         size = len(content)
         end = offset + len(data)
@@ -81,7 +84,7 @@ class _SimFile:
             content += data
         disk.elapsed_ns += disk.write_ns
         if full:
-            raise DiskFull(errno.ENOSPC, "no space left on the disk", inode.called)
+            raise _no_space(inode)
 
     def truncate(self, size: int) -> None:
         inode = self._inode
@@ -374,6 +377,10 @@ class SimDisk:
     def _parent(self, path: str) -> tuple[Directory, str]:
         above, _, name = path.rpartition("/")
         return self._directory(above), name
+
+
+def _no_space(inode: Inode) -> DiskFull:
+    return DiskFull(errno.ENOSPC, "no space left on the disk", inode.called)
 
 
 def _closed_error(inode: Inode) -> OSError:

@@ -210,8 +210,10 @@ class _TraceCheck:
             # The event has only the index of the entry; the model knows its epoch and the row.
             epochs["epoch_entry"] = expected.registration.local_epoch
             epochs["epoch_row"] = expected.before.last_epoch
+        # A node also relies on its files when it starts, or votes.
+        claimed = f"entry {event.index}" if event.index else "its files"
         what = (
-            f"{event.node} reported entry {event.index} as durable ({event.durable_id}), but "
+            f"{event.node} reported {claimed} as durable ({event.durable_id}), but "
             f"{event.path} was not fsynced: {event.missing}"
         )
         fields = {"durable_id": event.durable_id, "missing": event.missing, **epochs}
