@@ -14,6 +14,8 @@ from harness.scenario import Scenario
 from workloads.reference.aimed_faults import AIMED_KILL, AIMED_SNAPSHOT
 from workloads.reference.registry_keys import DATA_KEY, IN_TURN, KEY_OPTIONS, allows_keys
 
+MAIN_WORKLOAD: Final = "registry"
+
 _EVERY_GUARANTEE: Final[dict[str, Any]] = {
     "options": {**EARNING, DATA_KEY: "retired", "rotated": "storage", "cutovers": 2},
     "stimuli": {

@@ -18,6 +18,7 @@ import msgspec
 from cluster.reference.node.crash_points import VERSION_POINTS
 from cluster.worlds.tape import Stream
 from commands.campaign.extras import has_cipher
+from commands.campaign.reference.main_job import MAIN_WORKLOAD, as_main_job
 from commands.campaign.seeds.settings import draw_fields, draw_options, pick
 from harness.scenario import NO_NEMESIS, PROFILE, SURVIVABLE, After, At, FaultEntry, Scenario
 from nemesis.episodes.schedule import EPISODES
@@ -245,6 +246,10 @@ KEY_PROFILES: Final[Profiles] = (
 VERSION_PROFILES: Final[Profiles] = ((10, _compactions),)
 """Those for nodes with versions."""
 
+_MAIN_JOB: Final = "main job"
+MAIN_JOB_EVERY: Final = 5
+"""One in so many seeds of its workload has this profile."""
+
 _BY_NAME_ONLY: Final = {"old copies": _old_copies, "restores": _recoveries}
 """For nodes with data keys: a profile that is too narrow to be drawn, and a former name."""
 
@@ -258,7 +263,7 @@ def draw_profile(scenario: Scenario, chosen: AbstractSet[str], draw: Stream) -> 
     `chosen`.
 
     A scenario that names its faults, or lists its operations, stays as it is. Where a search must
-    show facts of the usual faults, two of three seeds have those. The life cycle of data keys needs
+    show facts of the usual faults, most seeds have those. The life cycle of data keys needs
     all members, and a damaged one may be lost.
     """
     if scenario.nemesis or scenario.faults or EXACT in scenario.options:
@@ -273,6 +278,8 @@ def draw_profile(scenario: Scenario, chosen: AbstractSet[str], draw: Stream) -> 
     )
     if scenario.options.get(PROFILE) in named:
         make = named[scenario.options[PROFILE]]
+    elif _is_of_main_job(scenario):
+        return as_main_job(scenario, {"options": {**scenario.options, PROFILE: _MAIN_JOB}})
     elif workload.over_many and scenario.seed % 3 < 2:
         make, fields = _usual, {"groups": fields["groups"]}
     changes = make(draw)
@@ -288,6 +295,16 @@ def draw_profile(scenario: Scenario, chosen: AbstractSet[str], draw: Stream) -> 
         options = _with_possible_keys(options, scenario.options)
     fields = {name: value for name, value in fields.items() if name not in chosen}
     return msgspec.structs.replace(scenario, **fields, options={PROFILE: _name(make), **options})
+
+
+def _is_of_main_job(scenario: Scenario) -> bool:
+    """Return whether a seed gets the faults and disks of ``reprise run``, which no other profile
+    has. A search must not pass where that command fails.
+    """
+    if scenario.workload != MAIN_WORKLOAD or not scenario.simulated:
+        return False
+    is_drawn = not Stream(_MAIN_JOB, scenario.seed).below(MAIN_JOB_EVERY)
+    return is_drawn or scenario.options.get(PROFILE) == _MAIN_JOB
 
 
 def _with_possible_keys(options: dict[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:

@@ -77,7 +77,8 @@ def test_every_option_is_drawn(workload: str) -> None:
     for run in runs:
         check_options(run.options, workload, entry.options)
 
-    assert {name for run in runs for name in run.options} == options.keys() - NO_SETTINGS
+    drawn = {name for run in runs if run.options[PROFILE] != "main job" for name in run.options}
+    assert drawn == options.keys() - NO_SETTINGS
     for name in entry.options.keys() - CLUSTER_OPTIONS.keys() - NO_SETTINGS:
         assert len({run.options[name] for run in runs if name in run.options}) > 1, name
     assert {run.nodes for run in runs} >= {1, 3, 5}

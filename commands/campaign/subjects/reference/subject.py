@@ -12,7 +12,7 @@ from cluster.worlds.hosts.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
 from commands.campaign.reference.code_places import executed_lines, explained
 from commands.campaign.reference.guarantees import prefers_mounted_disks, standing_alone, with_gaps
-from commands.campaign.reference.main_job import as_main_job
+from commands.campaign.reference.main_job import MAIN_WORKLOAD, as_main_job
 from commands.campaign.reference.plan import make_plan
 from commands.campaign.reference.real_nodes import execute
 from commands.campaign.reference.real_worlds import prepared_image, slowdown_in
@@ -33,8 +33,6 @@ USUAL: Final[dict[str, dict[str, Any]]] = {
     "ssh": {"nodes": 3, "concurrency": 5, "rate": 20.0, "time_limit_s": 12.0},
 }
 """World -> default size of a run."""
-
-MAIN_WORKLOAD: Final = "registry"
 
 _LINKS: Final = {
     "cut-clients": ("cut", "clients cannot be cut off: "),
