@@ -767,7 +767,6 @@ NAMES: Final = {
     "workloads.mix:Reached": "NumbersUsed",
     "workloads.on_systems:READERS": "workloads.system_client:READERS",
     "workloads.on_systems:READS_EACH": "workloads.system_client:READS_EACH",
-    "workloads.on_systems:REFUSED_READ": "workloads.system_client:REFUSED_READ",
     "workloads.on_systems:SystemLine": "NodeCaller",
     "workloads.on_systems:way_for": "variant_for",
     "workloads.promises:promises": "shared_checkers",

@@ -3,7 +3,7 @@
 from contextlib import closing, suppress
 from typing import Any
 
-from cluster.requests import LOCK_IS_HELD, MISMATCH, TOKEN_REFUSED
+from cluster.requests import LOCK_IS_HELD, MISMATCH, NO_CLIENT, TOKEN_REFUSED
 from harness.checkers.objects.bank import balances_of
 from harness.checkers.run.read_back import ALL_NODES_DID, READS_WORKED
 from harness.history.operation import (
@@ -63,7 +63,8 @@ async def carry_set_of_keys(caller: NodeCaller, operation: Operation) -> Any:
         except Unsuccessful as outcome:
             if outcome.kind == "fail":
                 del caller.tried.sent[element]
-                caller.tried.refused.append(element)
+                if not str(outcome).startswith(NO_CLIENT):  # then nothing was sent
+                    caller.tried.refused.append(element)
                 await _read_a_sample(caller)
             raise
         caller.tried.sample = element

@@ -5,7 +5,7 @@ Which calls make up an operation is in `workloads.on_systems`; timeouts and revi
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict, deque
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
@@ -33,10 +33,6 @@ of the whole set as for all writes together, times the number of clients.
 """
 READS_EACH = 20
 """With fewer keys for each, another connection is not worth opening."""
-REFUSED_READ = 30
-"""How many of the elements that were refused are read, the newest ones: while a node is down there
-may be thousands.
-"""
 
 READER_IMPATIENCE = 4
 """The reader of a node waits this many times less than other clients, so that it asks again soon,
@@ -111,7 +107,7 @@ class _Tried:
 
     def __init__(self) -> None:
         self.sent: dict[Any, None] = {}
-        self.refused: deque[Any] = deque(maxlen=REFUSED_READ)
+        self.refused: list[Any] = []
         self.revisions: list[int] = []
         self.restores = 0
         self.failures: Counter[str] = Counter()

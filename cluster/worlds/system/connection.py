@@ -21,6 +21,7 @@ from cluster.requests import (
     BAD_REPLY,
     FAILED_ASSERT,
     MISSING,
+    NO_CLIENT,
     UNCAUGHT,
     Reply,
     Request,
@@ -88,7 +89,7 @@ class SystemConnection:
             except Exception as error:  # noqa: BLE001 - a user's client may raise anything
                 self._raise_defect(error)
                 self._forget()
-                return refused("no client", _one_line(error))
+                return refused(NO_CLIENT, _one_line(error))
         function = getattr(self._client, method)
         if not self.checks_types:
             arguments = _spread(function, arguments)

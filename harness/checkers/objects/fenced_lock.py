@@ -24,13 +24,11 @@ from collections.abc import Iterator
 from itertools import accumulate
 from typing import Any
 
+from cluster.requests import NO_CLIENT
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding, untested
 from harness.checkers.traits import Tick, Traits
 from harness.history.paired import Paired, paired, shown
-
-_NOT_SENT = "no client"
-"""How the error of an operation begins for which no client of the system could be made."""
 
 
 class FencedLock:
@@ -149,7 +147,7 @@ class FencedWrites(FencedLock):
         newest = [*accumulate((token for _, token in accepted), max)]
         refused = 0
         for call in writes:
-            if call.type == "fail" and not run.history[call.returned].error.startswith(_NOT_SENT):
+            if call.type == "fail" and not run.history[call.returned].error.startswith(NO_CLIENT):
                 before = bisect_left(accepted, (call.called, 0))
                 refused += before > 0 and call.argument[0] < newest[before - 1]
         facts = {**verdict.facts, "lock_writes_refused": refused}

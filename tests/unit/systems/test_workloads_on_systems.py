@@ -31,7 +31,7 @@ from harness.history.operation import Operation
 from harness.scenario import Scenario
 from harness.user_files import load_module
 from workloads.on_systems import ON_SYSTEMS, SystemClient, variant_for
-from workloads.system_client import READERS, REFUSED_READ
+from workloads.system_client import READERS
 
 KEY_VALUE = ("read", "write")
 
@@ -148,16 +148,15 @@ def test_a_set_needs_no_more_than_keys() -> None:
     assert line.calls == [("write", "e3", 3), ("read", "e3"), ("read", "e3")]
 
 
-def test_few_of_the_refused_elements_are_read() -> None:
-    """A node that is down refuses thousands; the newest still tell whether a refused one
-    is there.
-    """
-    line = Connection(read=stored_element, write=refused("failed", "connection refused"))
-    adds = [Operation(f="add", value=number) for number in range(2 * REFUSED_READ)]
+@pytest.mark.parametrize(("code", "shown"), [("failed", 35), ("no client", 0)])
+def test_every_refused_element_that_was_sent_is_read(code: str, shown: int) -> None:
+    """Any of them may have taken effect. A node that is down refuses thousands that cannot."""
+    line = Connection(read=stored_element, write=refused(code, "connection refused"))
+    adds = [Operation(f="add", value=number) for number in range(35)]
 
     *_, read = carried("set", KEY_VALUE, line, *adds, Operation(f="read"))
 
-    assert read.value == [*range(REFUSED_READ, 2 * REFUSED_READ)]
+    assert read.value == [*range(shown)]
 
 
 def test_a_dequeue_returns_the_element_that_it_took() -> None:
