@@ -24,6 +24,8 @@ PROGRAM = str((_HERE if _IN_CHECKOUT else Path(sysconfig.get_path("scripts"))) /
 _CHILD = (_HERE if _IN_CHECKOUT else _HERE / "reprise" / "packages") / "commands/cli/child.py"
 _PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 _CALLED = PROGRAM if Path(PROGRAM).exists() else "reprise"
+USUAL_SEED = "usual_seed"
+"""An argument of `call`: the seed if no other is given, or the first of many."""
 
 
 @dataclass(frozen=True)

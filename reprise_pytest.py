@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from reprise_child import PROGRAM, Answer, call, explore
+from reprise_child import PROGRAM, USUAL_SEED, Answer, call, explore
 
 __tracebackhide__ = True
 _VERDICTS: dict[object, str] = {True: "valid", False: "invalid", "unknown": "unknown"}
@@ -42,7 +42,7 @@ class Chaos:
         self._defaults, self._folder = defaults, folder_of_test
 
     def run(self, workload: str = "", *, expect: bool | str = True, **given: Any) -> ChaosResult:
-        """Run `workload` or a `scenario` once; the arguments are those of `reprise.run`."""
+        """Run `workload` or a `scenario`; the arguments are those of `reprise.run`."""
         return self._judged("run", expect, {"workload": workload, **given})
 
     def search(self, workload: str = "", *, expect: bool | str = True, **given: Any) -> ChaosResult:
@@ -121,4 +121,4 @@ def chaos(request: pytest.FixtureRequest, pytestconfig: pytest.Config) -> Chaos:
     """Inject faults and check the history: ``chaos.run(...)`` and ``chaos.search(...)``."""
     store = pytestconfig.option.chaos_store or pytestconfig.rootpath / "store"
     store = pytestconfig.invocation_params.dir / store
-    return Chaos({"store": store, "seed": pytestconfig.option.chaos_seed}, request.path.parent)
+    return Chaos({"store": store, USUAL_SEED: pytestconfig.option.chaos_seed}, request.path.parent)

@@ -15,8 +15,11 @@ from commands.campaign.subjects.known_names import WORLDS, known
 from harness.errors import UserMistake
 from harness.scenario import Scenario, ScenarioError, dump_scenario, load_scenario
 from harness.toml_places import located
+from reprise_child import USUAL_SEED
 
 _PARAMETERS = {"budget": "budget_s", "options": "option"}
+_KEYS = {*Scenario.__struct_encode_fields__} - {"accept"}
+"""The arguments that are keys of a scenario. `accept` names a file here."""
 
 
 def command_values(command: str, request: Path) -> dict[str, Any]:
@@ -32,11 +35,18 @@ def command_values(command: str, request: Path) -> dict[str, Any]:
     given = {name: value for name, value in given.items() if value not in (None, "")}
     if not isinstance(given.get("accept", ""), str):
         raise UserMistake(f"accept: give the path of a file, not {type(given['accept']).__name__}")
+    usual_seed = given.pop(USUAL_SEED, None)
+    has_many_seeds = command == "run" and runs_many_seeds(given)
+    if has_many_seeds:
+        given.pop("world", None)
+        checked_scenario(**{name: given[name] for name in _KEYS & given.keys()})
+    if usual_seed is not None:
+        given.setdefault("first_seed" if has_many_seeds else "seed", usual_seed)
     others = [name for name in given if _PARAMETERS.get(name, name) not in names]
     if others and "scenario" not in names:
         raise UserMistake(f"{command} has no argument {others[0]!r}")
-    if command == "run" or others or "scenario" in given:
-        keys = {*Scenario.__struct_encode_fields__, *others, "scenario"} - {"accept"}
+    if (command == "run" and not has_many_seeds) or others or "scenario" in given:
+        keys = {*_KEYS, *others, "scenario"}
         checked = checked_scenario(**{name: given.pop(name) for name in keys & given.keys()})
         given["scenario"] = request.with_name("scenario.toml")
         given["scenario"].write_text(dump_scenario(checked), encoding="utf-8")
@@ -45,6 +55,19 @@ def command_values(command: str, request: Path) -> dict[str, Any]:
     if isinstance(given.get("nemesis"), list):
         given["nemesis"] = tuple(given["nemesis"])
     return {**{_PARAMETERS.get(name, name): value for name, value in given.items()}, "json": True}
+
+
+def runs_many_seeds(given: Mapping[str, Any]) -> bool:
+    """Return whether the command ``run`` would try many seeds for these arguments of `run`: those
+    of the simulated reference cluster, unless a seed or a key of a scenario is among them.
+    """
+    from commands.cli.run import command
+
+    names = {parameter.name for parameter in command.params} - {"seed", "scenario", "system"}
+    named = {name: value for name, value in given.items() if value not in (None, "")}
+    is_simulated = named.pop("world", "sim") == "sim"
+    has_options_only = all(_PARAMETERS.get(name, name) in names for name in named)
+    return "workload" in named and has_options_only and is_simulated
 
 
 def checked_scenario(

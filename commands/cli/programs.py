@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from commands.campaign.extras import fetch_compiler
 from commands.campaign.run.timestamps import start_time_now
 from commands.cli.accepting import with_accepted, write_accepted
-from commands.cli.call_arguments import checked_scenario
+from commands.cli.call_arguments import checked_scenario, runs_many_seeds
 from commands.cli.exit_codes import Exit
-from harness.checkers.checker import Verdict
+from harness.checkers.checker import UNKNOWN, Verdict
+from harness.checkers.evidence import finding
+from harness.checkers.finding import STIMULUS
 from harness.errors import RunFailed, UserMistake, allowed_names
+from harness.records.fix_evidence import Lack
+from harness.scenario import WORKLOAD_RULES, Scenario, dump_scenario
 from harness.store import Store, open_run
 from reports.results.run_data import Result, load
 from reprise_child import Answer, call
@@ -32,22 +37,24 @@ def run(
     folder: str | Path | None = None,
     accept: str | Path | None = None,
     accept_all: bool = False,
+    must_reach: Mapping[str, Any] | None = None,
     **settings: Any,
 ) -> Result:
     """Run `workload`, or a `scenario`, write its report and return its result.
 
     `system` is a name or a file, as for ``--system``; without it the reference cluster runs in
-    simulation. `scenario` is the path of a scenario file, or its text, whose paths are relative to
-    `folder`. `settings` are those of a scenario, and override it: `nodes`, `concurrency`, `rate`,
-    `time_limit_s`, `seed`, `nemesis`, `options`, `world` ... Raises a `HarnessError` for anything
-    unknown, and if the system does not start.
+    simulation, with up to 100 seeds unless `seed` names one. `scenario` is the path of a scenario
+    file, or its text, whose paths are relative to `folder`. `settings` are those of a scenario, and
+    override it: `nodes`, `concurrency`, `rate`, `time_limit_s`, `seed`, `nemesis`, `options`,
+    `world` ... Raises a `HarnessError` for anything unknown, and if the system does not start.
 
     `accept` is a file of causes that do not fail the run; `accept_all` adds its causes to that.
+    A regression test gives the faults of its failure as `must_reach`: a run that passes without
+    them is unknown.
     """
     from cluster.systems.compose.loading import forget_deployments
     from commands.campaign.subjects.catalogue import subject_of
     from commands.campaign.subjects.single_run import prepare, run_seed
-    from harness.scenario import WORKLOAD_RULES
     from reports.loading import write_report
 
     given = {
@@ -62,6 +69,11 @@ def run(
         raise UserMistake(f"accept: give the path of a file, not {type(accept).__name__}")
     file = Path(accept) if accept else None
     checked = with_accepted(checked_scenario(**given), file, accept_all=accept_all)
+    if must_reach:
+        return _reaching(must_reach, checked, partial(run, store=store, folder=folder))
+    if runs_many_seeds(given):
+        given |= {"store": store, "accept": accept, "accept_all": accept_all}
+        return _of_many_seeds(_in_child("run", **given))
     if subject_of(checked.system).needs_namespaces(checked.world) and os.geteuid() != 0:
         given |= {"accept": accept, "accept_all": accept_all}
         return load(_in_child("run", store=store, **given).data["run"])  # in a user namespace
@@ -76,13 +88,34 @@ def run(
     return load(stored)
 
 
+def _reaching(
+    faults: Mapping[str, Any], checked: Scenario, run_once: Callable[..., Result]
+) -> Result:
+    """Run `checked`; if it passes without a crash among `faults`, also its neighbouring crashes."""
+    from commands.campaign.repeating.neighbours import deciding_run
+    from commands.campaign.repeating.reached_crashes import NOT_REACHED, lack_of_faults
+
+    def attempt(scenario: Scenario, **_: bool) -> tuple[Result, Lack | None, Mapping[str, Any]]:
+        result = run_once(scenario=dump_scenario(scenario))
+        return result, lack_of_faults(result.valid, result.facts, faults), result.facts
+
+    result, lack, _ = deciding_run(checked, faults, attempt)
+    if lack and result.valid is True:
+        evidence = [finding("regression test", STIMULUS, NOT_REACHED)]
+        result.data = {**result.data, "valid": UNKNOWN, "evidence": evidence}
+    return result
+
+
 def search(workload: str = "", **given: Any) -> Result:
     """Run `seeds`, or for a `budget` such as ``"10m"``, as ``reprise search`` does; also takes what
     `run` takes. Return the most interesting run, with the verdict and the totals of all.
     """
-    found = _in_child("search", workload=workload, **given).data
-    result = load(found["run"])
-    result.data = {**result.data, **found}
+    return _of_many_seeds(_in_child("search", workload=workload, **given))
+
+
+def _of_many_seeds(answer: Answer) -> Result:
+    result = load(answer.data["run"])
+    result.data = {**result.data, **answer.data}
     return result
 
 

@@ -26,7 +26,7 @@ from commands.campaign.project.extensions import reload
 from commands.campaign.run.places import Say, ignore
 from commands.campaign.run.process_note import inherited_note, writing_note
 from commands.campaign.run.timestamps import start_time_now
-from commands.campaign.search.choices import turns
+from commands.campaign.search.choices import RUN_SEEDS, is_quick, turns
 from commands.campaign.search.dask_pool import LOCAL
 from commands.campaign.search.job import run_seeds
 from commands.campaign.search.many_seeds import SearchState
@@ -48,6 +48,9 @@ from reports.loading import write_report
 
 ERROR_FILE = "error.txt"
 LOG_FILE = "log.txt"
+
+_SEEDS_SHARE = 0.5
+"""The part of its budget in which an entry with ``run`` begins seeds. It has no time to overrun."""
 
 
 class EntryOutput(NamedTuple):
@@ -153,9 +156,7 @@ def _run_scenario(
 ) -> Summary:
     prepare(scenario, output.say)
     if step.kind == "run":
-        summary = run_seed(scenario, Store(store), start_time_now())
-        observer.add_own_run(record_of(summary, summary.run))
-        return summary
+        return _as_the_command_run(step, scenario, Store(store), observer)
     workloads = (
         _all_workloads(step, scenario, Store(store), output.say) if step.all_workloads else ()
     )
@@ -191,6 +192,26 @@ def _run_scenario(
         )
     output.search(summary)
     return summary
+
+
+def _as_the_command_run(
+    step: Step, scenario: Scenario, store: Store, observer: Observer
+) -> Summary:
+    """Make one run; but many quick ones if nothing fixes their seed or their faults."""
+    if scenario.faults or not (step.fresh and is_quick(subject_of(scenario.system), scenario)):
+        summary = run_seed(scenario, store, start_time_now())
+        observer.add_own_run(record_of(summary, summary.run))
+        return summary
+    return run_seeds(
+        scenario,
+        store,
+        start_time_now(),
+        seeds=RUN_SEEDS,
+        budget_s=_SEEDS_SHARE * step.budget_s / len(step.scenarios),
+        jobs=0,
+        progress=ignore,
+        memory=SearchState((), 0.0, lambda record, _: observer.add_own_run(record)),
+    )
 
 
 def _all_workloads(step: Step, scenario: Scenario, store: Store, say: Say) -> tuple[str, ...]:

@@ -1,0 +1,35 @@
+"""Whether a seed of a regression test has reached the crashes of its failure. Pure.
+
+A run also passes if its crash point never comes, for example because a file has another name now.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from harness.checkers.checker import Valid
+from harness.checkers.run.crash_facts import has_struck_alike
+from harness.checkers.run.episode_facts import UNTIL_CRASH
+from harness.checkers.run.struck_faults import STRUCK
+from harness.records.fix_evidence import NO_FAULTS, UNPROVEN, Lack
+
+NOT_REACHED: Final = (
+    "the run has passed without the faults and crashes of the failure; if a file or a step has "
+    "another name now, give the scenario that name"
+)
+_NEEDED: Final = (STRUCK, "disk_crashes", "crash_points_hit", UNTIL_CRASH)
+
+
+def faults_to_reach(facts: Mapping[str, Any]) -> dict[str, Any]:
+    """Return those `facts` of a failure with which later runs are compared."""
+    return {name: facts[name] for name in _NEEDED if facts.get(name)}
+
+
+def lack_of_faults(
+    valid: Valid | None, facts: Mapping[str, Any], must_reach: Mapping[str, Any]
+) -> Lack | None:
+    """Return why a run with this verdict and these `facts` shows no fix; None if it does."""
+    if valid is not True:
+        return UNPROVEN
+    return None if has_struck_alike(facts, must_reach) else NO_FAULTS
