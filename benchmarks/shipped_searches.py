@@ -3,6 +3,7 @@
     python benchmarks/shipped_searches.py causes [--only etcd,redis] [--budget 3m] [-- --jobs 1]
     python benchmarks/shipped_searches.py pace --beside CHECKOUT [--pairs 3]
     python benchmarks/shipped_searches.py states [--only etcd,Garage] [--budget 3m]
+    python benchmarks/shipped_searches.py controls [--only etcd,outbox] [--beside CHECKOUT]
 
 ``causes`` prints every cause with a run that shows it. Each is a weakness of the system or a false
 alarm of Reprise, and somebody has to find out which.
@@ -14,6 +15,10 @@ earlier releases then store no totals.
 
 ``states`` tries only crash states, of the stores in `STORES`, and prints a table. The seconds of a
 state include its share of the recordings, with all cores at work.
+
+``controls`` searches each shipped system and each of `EXAMPLES` for a minute, and prints the
+verdict with the time of its disk controls. A search that does not pass is repeated by the checkout
+--beside.
 
 All can be stopped, and go on from what --store has.
 """
@@ -33,6 +38,7 @@ sys.path.insert(0, str(ROOT))
 from cluster.systems.catalogue import SHIPPED
 from commands.campaign.project.systems import load_system
 from commands.campaign.systems.options import system_with_options
+from harness.checkers.checker import verdict_word
 from harness.records.cause_groups import signature_of
 from harness.run_result import RunResult
 from harness.scenario import Scenario
@@ -54,6 +60,16 @@ STORES = {
     "ovsdb": [ROOT / "benchmarks/real_stores/ovsdb.py", "-o", "reads=leader"],
 }
 """Name -> the words after --system."""
+EXAMPLES = {
+    "raft_store": "raft_store/system.py",
+    **{name: f"applications/{name}/system.py" for name in ("beanstalkd", "outbox", "rq_on_redis")},
+    **{name: f"systems/{name}.py" for name in ("consul", "couchdb", "dqlite", "minio")},
+    **{name: f"systems/{name}.py" for name in ("patroni", "vault")},
+    **{f"compose/{name}": f"compose/{name}/compose.yaml" for name in ("antithesis", "etcd")},
+    "compose/redis-sentinel": "compose/redis-sentinel/system.py",
+    "compose/stack": "compose/stack/compose.yaml",
+}
+"""Name -> its description, in the folder ``examples``."""
 
 
 def faults_of(summary: dict[str, str]) -> int:
@@ -141,10 +157,49 @@ def states(given: argparse.Namespace) -> None:
         print(f"| {' | '.join([name, *row_of(found, power=power)])} |", flush=True)
 
 
+def controls(given: argparse.Namespace) -> None:
+    """Print a row about a search of one minute for each system."""
+    print("| System | Verdict | Seeds | Disk controls | Beside |")
+    print("| --- " * 5 + "|")
+    for name in (
+        given.only.split(",") if given.only else [*(row.name for row in SHIPPED), *EXAMPLES]
+    ):
+        found = search_of_a_minute(name, ROOT, given)
+        beside = ""
+        if given.beside and found["valid"] is not True:
+            beside = verdict_of(search_of_a_minute(name, given.beside.resolve(), given))
+        time = f"{found.get('disk_control_s', 0):.1f} s"
+        cells = [
+            name,
+            verdict_of(found),
+            found.get("seeds", 0),
+            time,
+            beside and verdict_of(beside),
+        ]
+        print(f"| {' | '.join(cells)} |", flush=True)
+
+
+def search_of_a_minute(name: str, checkout: Path, given: argparse.Namespace) -> dict[str, Any]:
+    """Return the summary of a default search by `checkout`, which has its own examples."""
+    system = checkout / "examples" / EXAMPLES[name] if name in EXAMPLES else name
+    words = ["--system", system, *OPTIONS.get(name, ()), "--seed", given.seed, "--budget", "1m"]
+    return recorded_search(given.store / name, [*words, *given.search], checkout / "reprise")
+
+
+def verdict_of(found: dict[str, Any]) -> str:
+    """Return the verdict of a search, with the reason if it is no pass."""
+    if found["valid"] is None:
+        return f"none: {' '.join(found['error'].split())[:150]}"
+    if found["valid"] is True:
+        return "valid"
+    first = found["evidence"][0]
+    return f"{verdict_word(found['valid'])}: {first['checker']}: {first['what'][:150]}"
+
+
 def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("question", choices=("causes", "pace", "states"))
+    parser.add_argument("question", choices=("causes", "pace", "states", "controls"))
     parser.add_argument("--only", default="", help="systems, separated by commas")
     parser.add_argument("--budget", default="3m", help="of each search for causes or states")
     parser.add_argument("--seed", type=int, default=550_000)
@@ -157,6 +212,8 @@ def main() -> None:
         causes(given)
     elif given.question == "states":
         states(given)
+    elif given.question == "controls":
+        controls(given)
     elif given.beside:
         pace(given)
     else:
