@@ -22,6 +22,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec.structs import replace
 
+from cluster.masking.written import with_passwords
 from cluster.rules import Rules, rules_of_keys
 from harness.errors import UserMistake, allowed_names
 from harness.fault_names import (
@@ -277,6 +278,8 @@ class Known(msgspec.Struct, frozen=True, kw_only=True):
     bugs: AbstractSet[str]
     compats: frozenset[str]
     faults: AbstractSet[str]
+    variables: Mapping[str, str] = {}
+    """The environment, which may have the passwords that a stored scenario lacks."""
 
 
 _ALWAYS_DUMPED = ("name", "nemesis", "bug", "compat", "options", "stimuli", "faults")
@@ -297,6 +300,7 @@ def load_scenario(text: str, known: Known) -> Scenario:
     elif raw.get("faults"):
         raw.setdefault("must_strike", True)  # a person has asked for each of them
     scenario = with_stored_words(_converted(raw), known)
+    scenario = replace(scenario, options=with_passwords(scenario.options, known.variables))
     _refuse_dates("options", scenario.options)
     for number, fault in enumerate(scenario.faults):
         _refuse_dates(f"faults[{number}].value", fault.value)

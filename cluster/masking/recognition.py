@@ -54,6 +54,11 @@ def suggests_a_secret(name: str) -> bool:
     return bool(_SUGGESTS_A_SECRET.search(name))
 
 
+def names_a_password(name: str) -> bool:
+    """Return whether a variable or a setting of this name holds a password, a token or a key."""
+    return bool(_NAMES_A_PASSWORD.search(name))
+
+
 def is_generated(value: str) -> bool:
     """Return whether `value` is so long and mixed that no file has it by chance."""
     return len(value) >= _GENERATED_MIN and " " not in value and bool(_MIXED.search(value))
@@ -72,7 +77,7 @@ def is_key(name: str, value: str) -> bool:
 
 def passwords_of(variables: Mapping[str, str], command: Iterable[str] = ()) -> list[str]:
     """Return the passwords in the variables and the command of a program."""
-    found = [value for name, value in variables.items() if _NAMES_A_PASSWORD.search(name)]
+    found = [value for name, value in variables.items() if names_a_password(name)]
     words = [*command]
     line = shlex.join(words).replace(" '-p", " -p'")  # the quotes belong to the password
     for text in (*variables.values(), *words, line):

@@ -13,12 +13,15 @@ from pathlib import Path
 from cluster.masking.mask import Secrets
 from cluster.masking.recognition import is_generated, passwords_of
 from cluster.masking.variables import secrets_among
+from cluster.masking.written import CONFIGURATIONS, passwords_in_option, passwords_written_in
 from cluster.systems.attributes import HOOKS
 from cluster.systems.compose.deployment import deployment_in, secrets_of
 from cluster.systems.compose.surroundings import text_of, variables_in
 
 FILES_OF_VARIABLES = (".env*", "*.env")
 _SAMPLES = (".example", ".sample", ".template", ".dist")
+_CONFIGURATIONS_MAX, _CONFIGURATION_BYTES_MAX = 100, 1 << 17
+"""So many files are read before each run. Others are searched only when a run keeps them."""
 
 
 def secrets_around(
@@ -67,7 +70,24 @@ def secrets_of_system(system: object, *, with_shell: bool = True) -> Secrets:
         others = [pair for pair in around if pair[0] not in kept]
         return secrets_of(system).joined(secrets_among(others, shown))
     found = secrets_around(*_source_of(system), kept=kept, with_shell=with_shell)
-    return found.joined(Secrets(tuple(_described_passwords(system))))
+    return found.joined(Secrets((*_described_passwords(system), *written_passwords(system))))
+
+
+def written_passwords(system: object) -> list[str]:
+    """Return the passwords in the options of a system, in its file, and in the configurations
+    beside that. A run masks them from its start, and gives its copies a stand-in for them.
+    """
+    folder, written = _source_of(system)
+    options = getattr(system, "options", {})
+    found = [word for name in options for word in passwords_in_option(name, options[name])]
+    entries = sorted(folder.glob("*")) if folder else []
+    # The names count too: a password may be the name of a folder.
+    texts = {**dict.fromkeys(map(str, entries), ""), "_.py": written}
+    for file in [file for file in entries if file.suffix in CONFIGURATIONS][:_CONFIGURATIONS_MAX]:
+        with suppress(OSError):
+            if file.stat().st_size <= _CONFIGURATION_BYTES_MAX:
+                texts[str(file)] = text_of(file)
+    return [*found, *passwords_written_in(texts)]
 
 
 def secrets_in_simulation(system: object) -> Secrets:

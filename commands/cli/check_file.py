@@ -267,7 +267,9 @@ def _describe_fact(fact: str, value: Any) -> str:
     return f"{value:>8,}  {label}" if type(value) is int else f"{label}: {value}"
 
 
-def write_check_report(checked: CheckedFile, folder: Path, command: str, *, is_new: bool) -> Path:
+def write_check_report(
+    checked: CheckedFile, folder: Path, command: str, *, is_new: bool = False
+) -> Path:
     """Write ``report.html``, ``results.json`` and a picture of each cycle into `folder`; return the
     HTML file. Raise UserMistake if a file of the user is in the way. No later check writes into a
     folder that `is_new`.

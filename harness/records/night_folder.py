@@ -28,6 +28,7 @@ from typing import BinaryIO
 import msgspec
 
 from cluster.decoding import prepared
+from cluster.masking.written import with_stand_ins
 from harness.errors import UserMistake
 from harness.records.night_progress import Began, Line, Progress, RunLine, fold
 from harness.records.project import COPIES
@@ -155,10 +156,10 @@ def open_night(
     """Return the nightly run of the plan `name` that continues, or a new one.
 
     The newest continues if it has not ended, began less than `GOES_ON_FOR_S` seconds ago, and has
-    the same plan and `inputs` (see `Began`). The folder's copy of the plan has no webhook: folders
-    are published.
+    the same plan and `inputs` (see `Began`). The folder's copy of the plan has no webhook and no
+    password: folders are published.
     """
-    kept = _WEBHOOK.sub(r'\1""  # not kept', plan)
+    kept = with_stand_ins(_WEBHOOK.sub(r'\1""  # not kept', plan), "plan.toml")
     newest = next(iter(nights_of(store, name)), None)
     if newest is not None and newest.plan.read_text(encoding="utf-8") in (plan, kept):
         progress = newest.progress()

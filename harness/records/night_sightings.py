@@ -7,6 +7,7 @@ from pathlib import Path
 from posixpath import commonpath
 from typing import Any, Final
 
+from cluster.masking.written import without_passwords
 from harness.records.crash_causes import Exploration
 from harness.records.night_evidence import SeenCause
 from harness.records.project import read_project
@@ -26,7 +27,7 @@ def name_in_store(run: str | Path) -> str:
 def options_in(scenario: Mapping[str, Any]) -> dict[str, Any]:
     """Return `Program.options` for the keys of a scenario."""
     keys = {name: scenario.get(name, default) for name, default in SCENARIO_KEYS.items()}
-    return {**scenario.get("options", {}), **keys}
+    return {**without_passwords(scenario.get("options", {})), **keys}
 
 
 def program_parts(run: RunFolder) -> dict[str, str]:

@@ -33,6 +33,8 @@ class Project(msgspec.Struct, frozen=True, kw_only=True):
     """File -> its hash."""
     private: list[str] = []
     """The files that were not copied because they may hold a secret."""
+    masked: list[str] = []
+    """The files whose copies have a stand-in for a password."""
     executable: list[str] | None = None
     """The files that could be executed; None if a release stored the run that did not say."""
     extensions: dict[str, str] = {}

@@ -6,7 +6,7 @@ import sys
 import pytest
 from releases import unpacked_store
 
-from commands.campaign.project.keeping import copy_project
+from commands.campaign.project.keeping import store_project
 from commands.campaign.run.replay import chosen_cause
 from commands.campaign.shrink.regression_test import write_test
 from harness.records.project import Project
@@ -48,7 +48,7 @@ def test_new_runs_are_left_out_without_the_plug_in(project):
     failed = next(run for run in store.runs() if run.test_name == "open")
     test = write_test(failed, Scenario(workload="registry"), chosen_cause(failed, ""))
     files = Project(root=str(store.root), main="test_own.py", files={"test_own.py": ""})
-    copy_project(files, store.create("other", "now").path, like=test)
+    store_project(files, store.create("other", "now").path, like=test)
 
     assert collected() == ["test_own.py"]
     assert collected(test) == ["test_shrunk.py"]

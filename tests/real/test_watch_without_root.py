@@ -67,7 +67,7 @@ def test_a_program_that_is_flooded_with_signals_gets_the_verdict_of_root(project
 
 
 @pytest.mark.long("variants")
-def test_a_search_watches_once_and_copies_what_it_saw_beside_the_tracked_files(project):
+def test_a_search_watches_once_and_copies_what_it_saw_but_no_other_tracked_file(project):
     """Nothing names the migration. The short run has two starts, and each seed has one."""
     counting = 'with open(TOP / "starts", "a") as starts:\n    starts.write(".")\n'
     tracked = {"shop/rarely_imported.py": "", "shop/prod.tfvars": "", "other/tool.py": ""}
@@ -79,5 +79,5 @@ def test_a_search_watches_once_and_copies_what_it_saw_beside_the_tracked_files(p
 
     kept = json.loads((project / "store/latest/project.json").read_text())["files"]
     assert "migrations/001" in kept
-    assert kept.keys() & tracked == {"shop/rarely_imported.py"}
+    assert not kept.keys() & tracked
     assert (project / "starts").read_text() == "." * 4

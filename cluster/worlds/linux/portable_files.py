@@ -17,6 +17,8 @@ from urllib.parse import quote
 CHANGES_FILE: Final = "changed-files.txt"
 _REFUSED: Final = re.compile('[":<>|*?\\\\\x00-\x1f\udc80-\udcff]')
 """The last range stands for bytes that are not UTF-8."""
+_TOO_OPEN: Final = stat.S_IWOTH | stat.S_ISUID
+"""Nobody else may change a stored disk, or become the user of a node through it."""
 _NAME_BYTES_MAX: Final = 240
 """This leaves room for a number."""
 
@@ -56,7 +58,7 @@ def make_portable(node: Path) -> None:
 
 
 def _settle(path: Path, mode: int, node: Path, changes: list[str]) -> Path:
-    """Remove, rename or open up one entry of a folder; return its path afterwards."""
+    """Remove or rename one entry of a folder, or change its mode; return its path afterwards."""
     if stat.S_IFMT(mode) not in (stat.S_IFREG, stat.S_IFDIR, stat.S_IFLNK):
         path.unlink()
         changes.append(f"{path.relative_to(node)}: removed a socket, pipe or device")
@@ -65,9 +67,13 @@ def _settle(path: Path, mode: int, node: Path, changes: list[str]) -> Path:
         path = path.rename(_free_name(path))
         changes.append(f"{path.relative_to(node)}: its name was {name!r}")
     needed = stat.S_IRWXU if stat.S_ISDIR(mode) else stat.S_IRUSR
-    if mode & needed != needed and not stat.S_ISLNK(mode):
-        path.chmod(stat.S_IMODE(mode) | needed)
-        changes.append(f"{path.relative_to(node)}: its mode was {stat.S_IMODE(mode):03o}")
+    too_open = _TOO_OPEN | (stat.S_IWGRP if mode & stat.S_IWOTH else 0)
+    new_mode = stat.S_IMODE(mode) & ~too_open | needed
+    if new_mode != stat.S_IMODE(mode) and not stat.S_ISLNK(mode):
+        path.chmod(new_mode)
+        # The harness has opened the entries of the node's own folder for the user of the program.
+        if path.parent != node or mode & needed != needed:
+            changes.append(f"{path.relative_to(node)}: its mode was {stat.S_IMODE(mode):03o}")
     return path
 
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.masking.written import keys_among, passwords_written_in, with_stand_ins
 from cluster.worlds.hosts.ssh.addresses import SshAccess
 from commands.campaign.bisect.bisection import bisect, cure_of
 from commands.campaign.bisect.clone import (
@@ -28,6 +29,7 @@ from commands.campaign.bisect.todays_files import TodaysFiles, todays_files
 from commands.campaign.extras import require_encryption
 from commands.campaign.project.commits import commit_of_checkout
 from commands.campaign.project.copies import ProgramCopy
+from commands.campaign.project.masked_copies import is_closed
 from commands.campaign.project.private_files import has_private_name
 from commands.campaign.project.references import script_of
 from commands.campaign.run.places import Say, ignore
@@ -102,7 +104,9 @@ def bisect_run(order: Order) -> tuple[Bisection, Path]:
     private = {(place / name).as_posix() for name in project.private} if project else set()
 
     def is_public(file: str) -> bool:
-        return keeps_program and file not in private and not has_private_name(Path(file))
+        if file in private or is_closed(repository / file, repository, run.scenario):
+            return False
+        return keeps_program and not has_private_name(Path(file))
 
     _mask(result, tester.masked, is_public)
     if logs.parent == run.path:
@@ -165,7 +169,16 @@ def _mask(
     def published(hunk: Hunk) -> Hunk:
         if not (result.guilty_hunks and is_public(hunk.file)):
             return replace(hunk, lines=(), more_lines=0)
-        lines = (replace(one, text=masked(one.text)[:_LINE_MAX]) for one in hunk.lines)
+        # A commit may have removed a secret that nothing names, and that no mask knows any more.
+        removed = [key for line in hunk.lines if line.sign == "-" for key in keys_among(line.text)]
+        written = [
+            word for line in hunk.lines for word in passwords_written_in({hunk.file: line.text})
+        ]
+        texts = [with_stand_ins(line.text, hunk.file, [*removed, *written]) for line in hunk.lines]
+        lines = (
+            replace(line, text=masked(text)[:_LINE_MAX])
+            for line, text in zip(hunk.lines, texts, strict=True)
+        )
         return replace(hunk, lines=tuple(lines))
 
     result.candidates = {commit: masked(subject) for commit, subject in result.candidates.items()}

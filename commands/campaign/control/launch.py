@@ -20,6 +20,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.command_name import CONTROL_COMMAND, CONTROL_MANUAL
+from cluster.masking.written import with_stand_ins
 from cluster.systems.compose.engine import output_of
 from cluster.worlds.control_container import FOLDERS, NO_SHARING, VOLUME
 from cluster.worlds.errors import WorldMissing
@@ -94,7 +95,9 @@ def run_in_container(
     _remove_unstarted(caller.user)
     obstacle = _sharing_obstacle(image, volume_path, caller.user)
     own = {
-        CONTROL_COMMAND: " ".join([caller.command, *map(shlex.quote, options)]),
+        CONTROL_COMMAND: with_stand_ins(
+            f"{caller.command} {shlex.join(options)}".strip(), "command"
+        ),
         CONTROL_MANUAL: str(caller.engine_path(HOME)),
         NO_SHARING: obstacle,
         FOLDERS: json.dumps(folders),

@@ -17,6 +17,7 @@ from commands.campaign.nightly.bisection_start import (
     is_quick,
     repository_and_build,
 )
+from commands.campaign.nightly.passwords import supply_passwords
 from commands.campaign.nightly.project import BUILD_LOG, build
 from commands.campaign.nightly.proving_fixes import prove_fixes
 from commands.campaign.run.places import Say, ignore, reach_from_environment
@@ -47,6 +48,7 @@ def bisect_causes(plan: NightPlan, night: NightFolder, bar: Progress, notice: Sa
     )
     for cause, own in kept:
         step = steps[cause.entry]
+        supply_passwords(step)
         keep = partial(write_bisection, night.store, plan.name, cause, own)
         try:
             run = _run_of(cause, night)

@@ -17,6 +17,7 @@ from commands.campaign.nightly.bisecting import bisect_causes
 from commands.campaign.nightly.causes import study_causes, try_known_causes
 from commands.campaign.nightly.entry import LOG_FILE, EntryOutput
 from commands.campaign.nightly.entry_budget import run_within_budget
+from commands.campaign.nightly.passwords import supply_passwords
 from commands.campaign.nightly.project import BUILD_LOG, Build, inputs_of
 from commands.campaign.nightly.pruning import prune
 from commands.campaign.nightly.skipping import skipped
@@ -96,6 +97,7 @@ def _run_entries(
             f"continuing {night.path}, {len(progress.outcomes)} of {len(plan.steps)} entries done"
         )
     for number, step in enumerate(plan.steps):
+        supply_passwords(step)
         if number in progress.outcomes:
             study_causes(plan, number, night, bar, output.notice)
             continue

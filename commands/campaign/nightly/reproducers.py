@@ -16,6 +16,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.masking.written import variables_for, with_passwords
 from cluster.rules import Rules
 from commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, NOT_STARTED, RunRecord
 from commands.campaign.nightly.observer import (
@@ -91,6 +92,7 @@ def for_today(
     changed -= {WORKLOAD_RULES, *SCENARIO_KEYS}
     options = {name: value for name, value in stored.options.items() if name not in changed}
     options |= {name: value for name, value in now.items() if name in changed}
+    options = with_passwords(options, variables_for(today.options))
     keys = ("system", "accept", "keep_program", *SCENARIO_KEYS)
     return replace(stored, options=options, **{name: getattr(today, name) for name in keys})
 

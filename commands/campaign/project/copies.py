@@ -16,6 +16,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
+from cluster.masking.written import STAND_IN, variable_of
 from cluster.rules import NEWEST, Rules
 from cluster.systems.compose.record import Differences, files_of_values, restore, stand_ins
 from cluster.systems.option_paths import without_folder
@@ -114,8 +115,11 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
     def describe(self) -> list[str]:
         """Return the lines that say which program runs, and how it differs."""
         lines = [f"  program:   {self.file} ({_WORDS[self.source]})"] if self.source else []
-        if edited := [name for name in self.changed if name not in self.missing]:
+        masked = self.project.masked if self.project and self.source == "kept" else []
+        if edited := [name for name in self.changed if name not in (*self.missing, *masked)]:
             lines.append(f"  changed:   {listed(edited)}")
+        if masked:
+            lines.append(f"  masked:    {listed(masked)}; {STAND_IN} stands for their passwords")
         if self.missing:
             reason = "; too large or secret to be kept" if self.source == "kept" else ""
             lines.append(f"  missing:   {listed(self.missing)}{reason}")
@@ -163,7 +167,7 @@ def choose_copy(run: RunFolder, given: str | None = None) -> ProgramCopy:
             copy = _completed(copy, copy.project, copy.root)
     project = read_project(run.path)
     if project is None:
-        return copy
+        return msgspec.structs.replace(copy, left_out=(*_options_left_out(run),))
     changed, left_out = Differences([], [])
     if project.deployment:
         try:
@@ -171,7 +175,7 @@ def choose_copy(run: RunFolder, given: str | None = None) -> ProgramCopy:
         except (ValueError, OSError) as error:
             lacks = f"; missing: {listed(copy.missing)}" if copy.missing else ""
             raise UserMistake(f"{copy.file}: {error}{lacks}") from None
-    left_out += _files_left_out(copy, project)
+    left_out += [*_files_left_out(copy, project), *_options_left_out(run)]
     return msgspec.structs.replace(copy, changed=(*copy.changed, *changed), left_out=(*left_out,))
 
 
@@ -188,6 +192,20 @@ def _completed(copy: ProgramCopy, project: Project, kept: Path) -> ProgramCopy:
     root = completed(kept, project, found, written)
     whole = _copy(copy.source, root, str(root / Path(copy.system).relative_to(kept)), project)
     return msgspec.structs.replace(whole, missing=missing, completes=kept)
+
+
+def _options_left_out(run: RunFolder) -> list[str]:
+    """Say which options still have a stand-in for their password."""
+    try:
+        options = tomllib.loads(run.read_scenario()).get("options", {})
+    except tomllib.TOMLDecodeError:
+        return []  # `load_scenario` reports the mistake
+    masked = [name for name in options if STAND_IN in str(options[name])]
+    return [
+        f"${variable_of(name)} is missing for the option {name}"
+        for name in masked
+        if variable_of(name) not in os.environ
+    ]
 
 
 def _files_left_out(copy: ProgramCopy, project: Project) -> list[str]:

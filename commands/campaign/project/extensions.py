@@ -12,7 +12,6 @@ function that returns a `nemesis.package.Package`, in a file called ``nemesis``.
 from __future__ import annotations
 
 import inspect
-import shutil
 import sys
 import tomllib
 from collections.abc import Callable, Iterable, Mapping
@@ -27,6 +26,7 @@ import msgspec
 from cluster.systems.system import System
 from commands.campaign.project import systems
 from commands.campaign.project.files import is_readable
+from commands.campaign.project.masked_copies import copy_beside
 from harness.errors import UserMistake, allowed_names
 from harness.runner.test import Workload
 from harness.scenario import Scenario, workloads_in
@@ -152,9 +152,8 @@ def keep_files(run: RunFolder, *, copies: bool = True) -> None:
     if _PROJECT:
         (run.path / _PROJECT_FILE).write_text("\n".join(_PROJECT), errors="replace")
     for name in _files_of(run) if copies else ():
-        file, copy = _file(name), run.path / Path(name).name
-        if file.is_file() and not (copy.exists() and copy.samefile(file)):
-            shutil.copy(file, copy)
+        if _file(name).is_file():
+            copy_beside(_file(name), run.path / Path(name).name, run.scenario)
 
 
 def extension_files(scenario: Scenario) -> dict[str, Path]:

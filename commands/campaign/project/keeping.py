@@ -6,13 +6,15 @@ import os
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
 from cluster.masking.mask import Secrets
+from cluster.masking.recognition import is_generated
+from cluster.masking.written import passwords_in_option
 from cluster.systems.compose.deployment import Deployment
 from cluster.systems.compose.record import record_of
 from cluster.systems.compose.settings import python_client
@@ -26,11 +28,11 @@ from commands.campaign.project.files import (
     was_written,
 )
 from commands.campaign.project.libraries import installed_among
+from commands.campaign.project.masked_copies import copy_masked, is_closed, passwords_in_files
 from commands.campaign.project.modes import restore_modes
 from commands.campaign.project.private_files import keys_of, private_among
 from commands.campaign.project.references import FILES_MAX, References
 from commands.campaign.project.systems import is_file
-from commands.campaign.project.tracked import tracked_files
 from harness.records.project import COPIES, Project, has_project, read_project, write_project
 from harness.scenario import Scenario
 from harness.store import RunFolder, hide_from_pytest
@@ -50,8 +52,6 @@ class Used(msgspec.Struct, frozen=True, kw_only=True):
     """The files that nodes in real time have opened. `opened` and `watched` may name folders."""
     is_observed: bool = False
     """Whether all files are known that nodes have opened."""
-    may_use_tracked: bool = False
-    """Whether only a short run was watched, so that a copy also needs `_tracked_beside`."""
     began_ns: int = 0
     """When the run began, by `time.time_ns`."""
     deployment: Deployment | None = None
@@ -59,28 +59,47 @@ class Used(msgspec.Struct, frozen=True, kw_only=True):
     """A file that has one of their keys is not copied; a build may have put it there."""
 
 
-def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool) -> None:
-    """Write the record of the files that a run of `scenario` has `used`, and `copies` of them."""
+def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool) -> Secrets:
+    """Write the record of the files that a run of `scenario` has `used`, and `copies` of them.
+
+    Return the passwords in these files, which a program may have shown.
+    """
     shutil.rmtree(run.path / COPIES, ignore_errors=True)
-    used = used if copies else msgspec.structs.replace(used, may_use_tracked=False)
     project = project_of(scenario, used, run.path)
     if project is None:
-        return
-    write_project(run.path, project)
-    if copies:
-        copy_project(project, run.path, like=run.scenario)
+        return Secrets()
+    known = _passwords_in_options(scenario)
+    return store_project(project, run.path, known, like=run.scenario, copies=copies)
 
 
-def copy_project(project: Project, run: Path, *, like: Path) -> None:
-    """Copy the files of `project` to the folder `run`, with the mode of its file `like`."""
+def _passwords_in_options(scenario: Scenario) -> list[str]:
+    return [word for item in scenario.options.items() for word in passwords_in_option(*item)]
+
+
+def store_project(
+    project: Project, run: Path, known: Sequence[str] = (), *, like: Path, copies: bool = True
+) -> Secrets:
+    """Write the record of `project` to the folder `run`, and return the passwords in its files.
+
+    The `copies` have the mode of the file `like`, and neither these passwords nor the `known` ones.
+    """
     root = Path(project.root)
-    for name in _to_copy(root, sorted(project.files.keys() - project.private)):
+    closed = [name for name in project.files if is_closed(root / name, root, like)]
+    files = [root / name for name in project.files]
+    passwords = passwords_in_files(files, [root / name for name in closed])
+    project = msgspec.structs.replace(project, private=sorted({*project.private, *closed}))
+    masked = []
+    for name in names_to_copy(project) if copies else ():
         (copy := run / COPIES / name).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copyfile(root / name, copy)
+        copy_masked(root / name, copy, [*filter(is_generated, known), *passwords])
         # Whoever can read the run can replay it, and its owner can edit the copy.
         shutil.copymode(like, copy)
-    restore_modes(project, run / COPIES)
-    hide_from_pytest(run)
+        masked += [name] if hash_of(copy) != hash_of(root / name) else []
+    write_project(run, msgspec.structs.replace(project, masked=masked))
+    if copies:
+        restore_modes(project, run / COPIES)
+        hide_from_pytest(run)
+    return Secrets(tuple(passwords))
 
 
 def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
@@ -110,8 +129,6 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
     named = {*found.files}
     for file in _only_read(used.watched, used, main, run):
         found.add(file)
-    for file in _tracked_beside([*found.files], main) if used.may_use_tracked else ():
-        found.add(file)
     files = [one for one in found.files if _belongs(one, main) and not one.is_relative_to(run)]
     read = [] if used.deployment else _only_read([*used.opened, *used.watched], used, main, run)
     folders = [one for one in read if os.path.isdir(one) and _belongs(one, main)]  # noqa: PTH112 - never raises
@@ -119,7 +136,11 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
     written = _written([*files, *map(Path, used.watched)], used, main, run) - {*own}
     root = Path(os.path.commonpath([file.parent for file in (main, *files)]))
 
-    private = private_among(sorted({*files} - {main}), used.deployment, keys_of(used.secrets, main))
+    others = sorted({*files} - {main})
+    keys, in_options = keys_of(used.secrets, main), _passwords_in_options(scenario)
+    # Text gets a stand-in for a password that is written in the project anyway.
+    in_project = {*in_options, *passwords_in_files(files)} if keys else set()
+    private = private_among(others, used.deployment, keys, replaceable=in_project)
 
     def relative(path: Path) -> str:
         return path.relative_to(root).as_posix()
@@ -140,21 +161,6 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
         written=sorted(os.path.relpath(file, root) for file in written),
         installed=installed_among({*read} - {*files}),
     )
-
-
-def _tracked_beside(files: Sequence[Path], main: Path) -> Iterator[Path]:
-    """Yield the tracked files with the folder and suffix of one of `files`, while there is room.
-
-    A short run misses the module that only a rare error imports. The rest of the repository is not
-    copied, because stores get uploaded.
-    """
-    kinds = {(file.parent, file.suffix) for file in files}
-    room = BYTES_MAX - sum(file.stat().st_size for file in files if is_readable(file))
-    for file in sorted({*tracked_files(main.parent).values()} - {*files}):
-        if (file.parent, file.suffix) in kinds and is_readable(file):
-            room -= file.stat().st_size
-            if room >= 0:
-                yield file
 
 
 def _only_read(names: Iterable[str], used: Used, main: Path, run: Path) -> list[Path]:
@@ -228,7 +234,9 @@ def _place(root: Path) -> str:
     return root.relative_to(Path.cwd()).as_posix() if root.is_relative_to(Path.cwd()) else "."
 
 
-def _to_copy(root: Path, names: Iterable[str]) -> list[str]:
+def names_to_copy(project: Project) -> list[str]:
+    """Return the files of `project` that are not private, as far as there is room."""
+    root, names = Path(project.root), sorted(project.files.keys() - project.private)
     sizes = {name: (root / name).stat().st_size for name in names if is_readable(root / name)}
     chosen, total = [], 0
     for name in sorted(sizes, key=lambda name: sizes[name]):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from fnmatch import fnmatch
 from functools import cache
 from pathlib import Path
@@ -16,6 +16,7 @@ from cluster.systems.compose.surroundings import text_of
 from cluster.systems.secrets_around import FILES_OF_VARIABLES
 from cluster.worlds.masked_folder import spans_in
 from commands.campaign.project.files import hash_of
+from commands.campaign.project.masked_copies import text_in
 
 _OF_KEYS: Final = (
     *(".netrc", ".pgpass", ".npmrc", ".pypirc", ".git-credentials"),
@@ -41,19 +42,31 @@ def keys_of(secrets: Secrets, main: Path) -> list[str]:
 
 
 def private_among(
-    files: Sequence[Path], deployment: Deployment | None, keys: Sequence[str] = ()
+    files: Sequence[Path],
+    deployment: Deployment | None,
+    keys: Sequence[str] = (),
+    *,
+    replaceable: Collection[str] = (),
 ) -> list[Path]:
     """Return the `files` that are named like secrets, are private to `deployment`, or have one of
     its passwords or of the `keys` in them. A link counts as the file to which it leads.
+
+    In a text, the keys that are `replaceable` do not count.
     """
     declared = {Path(one).resolve() for one in deployment.private_files} if deployment else set()
     passwords = _passwords_from_outside(deployment) if deployment else tuple(keys)
+    in_texts = passwords if deployment else tuple(key for key in keys if key not in replaceable)
+
+    def has_password(file: Path) -> bool:
+        wanted = in_texts if in_texts != passwords and text_in(file) else passwords
+        return bool(wanted) and _contains(file, hash_of(file), wanted)
+
     return [
         file
         for file in files
         if file.resolve() in declared
         or any(map(has_private_name, (file, file.resolve())))
-        or (passwords and _contains(file, hash_of(file), passwords))
+        or has_password(file)
     ]
 
 

@@ -10,7 +10,11 @@ import msgspec
 
 from cluster.entry_writes import WritesByIncarnation
 from cluster.ledger import LedgerPart
+from cluster.masking.mask import Secrets
+from cluster.masking.recognition import is_generated
+from cluster.masking.written import without_passwords
 from cluster.trace import Backtrace, Event, Fault
+from cluster.worlds.masked_folder import mask_folder
 from cluster.worlds.world import World
 from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used, keep_project
@@ -35,6 +39,9 @@ from harness.verdict import Annotate, Explain, judge, results
 from harness.version import FORMAT
 
 __all__ = ["Finished", "environment", "final_state", "judge_run", "store_run", "store_stacks"]
+
+_RECORDS = ("*.json", "*.jsonl", "activity.msgpack")
+"""The files of a run that quote what programs have said."""
 
 
 class Finished(msgspec.Struct, frozen=True, kw_only=True):
@@ -173,12 +180,14 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
     store_stacks(finished, folder)
     if finished.places:
         add_to_explanation(folder.path, places=finished.places)
-    folder.write_scenario(dump_scenario(finished.scenario))
+    folder.write_scenario(stored_text(finished.scenario))
     copies = finished.scenario.keep_program
     keep_files(folder, copies=copies)
     passed = finished.results.valid is True
     may_be_replayed = not passed or bool(finished.results.accepted)
-    keep_project(finished.scenario, finished.used, folder, copies=copies and may_be_replayed)
+    in_files = keep_project(
+        finished.scenario, finished.used, folder, copies=copies and may_be_replayed
+    )
     if not folder.history.exists():
         with folder.open_history() as file:
             _write_history(finished.history, file)
@@ -191,6 +200,15 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
     folder.write_tape(finished.draws)
     folder.settle_disks(keep=finished.scenario.keep_disks or not passed)
     folder.write_results(finished.results)
+    # Which files a run opens is known only now. Stars in JSON must not hit a name or a number.
+    mask_folder(folder.path, in_files)
+    mask_folder(folder.path, Secrets((*filter(is_generated, in_files.passwords),)), _RECORDS)
+
+
+def stored_text(scenario: Scenario) -> str:
+    """Return the TOML of `scenario` without the passwords in its options."""
+    options = without_passwords(scenario.options)
+    return dump_scenario(msgspec.structs.replace(scenario, options=options))
 
 
 def _write_history(history: Sequence[Operation], file: BinaryIO) -> None:

@@ -11,13 +11,14 @@ import msgspec
 from commands.campaign.project.copies import relative_paths
 from commands.campaign.project.extensions import is_file as is_extension
 from commands.campaign.project.systems import is_file
+from commands.campaign.run.outcome import stored_text
 from commands.campaign.shrink.seed_count import NOT_MEASURED, seed_count
 from commands.campaign.systems.joint_scenarios import with_renamed
 from harness.checkers.signature import cause_in
 from harness.records.failure_cause import Cause, findings_of
 from harness.records.project import Project, read_project
 from harness.records.shrunk import TEST_FILE, FailureRate
-from harness.scenario import Scenario, dump_scenario, with_fault_names, workloads_in
+from harness.scenario import Scenario, with_fault_names, workloads_in
 from harness.store import RunFolder, hide_from_pytest
 
 _TEST: Final = '''"""The smallest run of a failure, written by ``reprise shrink``.
@@ -83,7 +84,7 @@ def write_test(
         enough=" > len(SEEDS) // 2" if is_recorded else "",
         too_few="too few seeds have" if is_recorded else "no seed has",
         reason="\n".join(f"# {sentence.capitalize()}." for sentence in seeds.sentences()),
-        scenario=_literal(with_fault_names(dump_scenario(_portable(scenario, project, run)))),
+        scenario=_literal(with_fault_names(stored_text(_portable(scenario, project, run)))),
     )
     (file := run.path / TEST_FILE).write_text(text, encoding="utf-8")
     hide_from_pytest(run.path)

@@ -3,6 +3,7 @@
 # ruff: noqa: PLC0415 - `--help` needs the constants, and must not load the catalogues
 from __future__ import annotations
 
+import os
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -30,6 +31,7 @@ def known() -> Known:
         bugs=SeededBugs(),
         compats=frozenset(COMPATS),
         faults=OPERATIONS.keys(),
+        variables=dict(os.environ),
     )
 
 

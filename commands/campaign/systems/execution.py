@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.masking.written import without_passwords
 from cluster.node_names import by_service, service_of
 from cluster.systems.compose.deployment import deployment_in
 from cluster.systems.secrets_around import secrets_of_system
@@ -41,6 +42,7 @@ from commands.campaign.project.copies import name_of_copy
 from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used
 from commands.campaign.project.libraries import program_hashes
+from commands.campaign.project.masked_copies import copy_beside
 from commands.campaign.project.systems import (
     changed_options,
     is_file,
@@ -48,7 +50,7 @@ from commands.campaign.project.systems import (
     name_of,
 )
 from commands.campaign.run.cutting_off import for_safety
-from commands.campaign.run.outcome import Finished, judge_run
+from commands.campaign.run.outcome import Finished, judge_run, stored_text
 from commands.campaign.run.refusals import offering_another_world
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.exit_rules import acceptance_of
@@ -70,7 +72,7 @@ from harness.errors import UserMistake
 from harness.records.stuck_nodes import SeenNode, with_waits
 from harness.runner.test import triggers_of
 from harness.runner.timeouts import recovery_limits
-from harness.scenario import Scenario, dump_scenario, workloads_in
+from harness.scenario import Scenario, workloads_in
 from harness.store import RunFolder
 from harness.triggers import chain_of
 from harness.user_files import missing_file
@@ -226,7 +228,6 @@ def execute_system(
         finished.used,
         watched=seen or opened.paths,
         is_observed=opened.is_complete,
-        may_use_tracked=seen is not None,
         began_ns=began_ns,
     )
     return msgspec.structs.replace(finished, used=used, replayable=finished.results.valid is False)
@@ -280,6 +281,7 @@ def judge_system(
         plan = for_safety(plan, wait, overdue=observed.overdue, spent=observed.spent_ms)
     # A search draws these too, and they may be why a run fails.
     load = {name: value for name in ("value_bytes", "slow") if (value := getattr(system, name))}
+    options = changed_options(type(system), plan.scenario.options)
     finished = judge_run(
         plan=plan,
         journal=observed.journal,
@@ -292,7 +294,7 @@ def judge_system(
         fingerprint=fingerprint,
         duration_ns=observed.duration_ns,
         system=name_of(type(system)),
-        system_options=changed_options(type(system), plan.scenario.options) | load,
+        system_options=without_passwords(options) | load,
         program=observed.program,
         versions=running_versions(observed.trace),
         workload_rules=run.rules.version,
@@ -355,8 +357,9 @@ def store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:
     if dockerfile := scenario.options.get("dockerfile"):  # the scenario runs again from elsewhere
         options = {**scenario.options, "dockerfile": str(Path(dockerfile).absolute())}
         scenario = msgspec.structs.replace(scenario, options=options)
-    folder.write_scenario(dump_scenario(scenario))
+    folder.write_scenario(stored_text(scenario))
     if is_file(scenario.system) and scenario.keep_program:
-        shutil.copyfile(scenario.system, folder.path / name_of_copy(scenario.system))
+        copy = folder.path / name_of_copy(scenario.system)
+        copy_beside(Path(scenario.system), copy, folder.scenario)
     keep_files(folder, copies=scenario.keep_program)
     return scenario

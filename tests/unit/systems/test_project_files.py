@@ -129,7 +129,7 @@ def test_secrets_and_large_files_leave_only_their_hashes(root, monkeypatch) -> N
 def test_a_program_stays_executable(root) -> None:
     """Other files do not become so."""
     write(root, {"db": ""})
-    (root / "db").chmod(0o700)
+    (root / "db").chmod(0o744)
 
     top = stored(root, "{}/db").path / "project"
 

@@ -9,10 +9,12 @@ from cluster.masking.in_force import masked
 from cluster.masking.mask import STARS, Secrets
 from cluster.masking.recognition import passwords_of
 from cluster.masking.variables import is_public
+from cluster.masking.written import passwords_written_in
 from cluster.systems.secrets_around import secrets_around
 from commands.campaign.explore.program.steps import Steps
 from harness.errors import UserMistake
 
+_TYPED = "REPRISE_SECRET_CHECK"
 _REFERENCE = re.compile(r"\{variable:([^{}]+)\}")
 
 
@@ -23,7 +25,8 @@ def secrets_of_steps(steps: Steps) -> Secrets:
 
 
 def without_values(command: str) -> str:
-    """Return `command` with the name of each secret that the shell has filled in.
+    """Return `command` with the name of each secret that the shell has filled in, and with a
+    new name for each password that was typed.
 
     With stars, a replay could not run it.
     """
@@ -32,7 +35,12 @@ def without_values(command: str) -> str:
         for name, value in os.environ.items()
         if value in command and masked(value) == STARS and not is_public(name, value)
     }
-    if not names or masked(command) == command:
+    written = [word for word in passwords_written_in({"check.sh": command}) if word in command]
+    typed = [word for word in written if not any(word in value for value in names)]
+    if masked(command) == command:
+        names = {}
+    names |= {word: f"{_TYPED}_{number}" for number, word in enumerate(typed, 1)}
+    if not names:
         return command
     longest_first = "|".join(map(re.escape, sorted(names, key=len, reverse=True)))
     return re.sub(longest_first, lambda value: f"{{variable:{names[value[0]]}}}", command)

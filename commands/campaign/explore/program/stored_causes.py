@@ -24,12 +24,12 @@ from commands.campaign.explore.program.workers import Workers
 from commands.campaign.explore.program.workplace import Ending, new_place
 from commands.campaign.project.copies import ProgramCopy, original_or_kept
 from commands.campaign.project.files import is_readable
-from commands.campaign.project.keeping import Used, copy_project, project_of
+from commands.campaign.project.keeping import Used, project_of, store_project
 from harness.checkers.signature import with_place
 from harness.errors import UserMistake
 from harness.records.crash_causes import NO_RECOVERY, UNDAMAGED, CrashCause, StoredCause
 from harness.records.old_crash_causes import is_same_failure
-from harness.records.project import read_project, write_project
+from harness.records.project import read_project
 from harness.scenario import Scenario
 from harness.store import link_tree
 
@@ -62,8 +62,7 @@ def keep_with_causes(steps: Steps, read: Sequence[str], shared: Path, causes: li
             executable=[str(way / name) for name in project.executable or ()],
             python_path=[str(way / name) for name in project.python_path],
         )
-        write_project(shared, project)
-        copy_project(project, shared, like=causes[0] / "output")
+        store_project(project, shared, like=causes[0] / "output")
     for folder in causes:
         link_tree(shared, folder)
 

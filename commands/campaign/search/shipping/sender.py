@@ -11,7 +11,6 @@ import os
 import pickle
 import re
 import secrets
-import tempfile
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -22,7 +21,7 @@ from msgspec.structs import replace
 
 from cluster.systems.compose.deployment import deployment_in
 from commands.campaign.project.extensions import extension_files
-from commands.campaign.project.keeping import copy_project
+from commands.campaign.project.keeping import names_to_copy
 from commands.campaign.search.shipping.inventory import (
     EXECUTABLE,
     FILE,
@@ -33,7 +32,7 @@ from commands.campaign.search.shipping.inventory import (
 from commands.campaign.search.shipping.messages import File, Reply, Shipment, Usage
 from commands.campaign.systems.resolved_run import resolve
 from harness.errors import HarnessError
-from harness.records.project import COPIES, Project
+from harness.records.project import Project
 from harness.scenario import Scenario
 
 _SHIPMENTS_MAX: Final = 30
@@ -110,15 +109,12 @@ class Sender:
 
 
 def _files_of(project: Project, *, with_content: bool) -> dict[str, File]:
-    """Return the files of `project`, with the content of those that a failed run would keep."""
-    files = {}
-    with tempfile.TemporaryDirectory(prefix="reprise-") as scratch:
-        if with_content:
-            copy_project(project, Path(scratch), like=Path(scratch))
-        for name, found in project.files.items():
-            original, copy = Path(project.root, name), Path(scratch, COPIES, name)
-            content = copy.read_bytes() if copy.exists() else None
-            files[str(original)] = File(found, os.access(original, os.X_OK), content)
+    """Return the files of `project`, with the content of those that are not private."""
+    files, sent = {}, names_to_copy(project) if with_content else []
+    for name, found in project.files.items():
+        original = Path(project.root, name)
+        content = original.read_bytes() if name in sent else None
+        files[str(original)] = File(found, os.access(original, os.X_OK), content)
     return files
 
 

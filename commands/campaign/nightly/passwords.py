@@ -1,0 +1,12 @@
+"""Hand the passwords in the options of an entry to the processes that repeat its stored runs."""
+
+import os
+
+from cluster.masking.written import variables_for
+from harness.records.night_plan import Step
+
+
+def supply_passwords(step: Step) -> None:
+    """Set the variables that fill the stand-ins in the stored scenarios of `step`."""
+    for scenario in step.scenarios:
+        os.environ.update(variables_for(scenario.options))

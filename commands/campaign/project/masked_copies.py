@@ -1,0 +1,57 @@
+"""Copy a file of the user into a run: without its passwords, and never more open than it was."""
+
+from __future__ import annotations
+
+import shutil
+import stat
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import Final
+
+from cluster.masking.written import keys_among, passwords_written_in, with_stand_ins
+from commands.campaign.project.files import is_readable
+
+_TEXT_BYTES_MAX: Final = 1 << 20
+"""A longer text is data or generated code, and a search for passwords would take seconds."""
+_READERS: Final = {stat.S_IRGRP: stat.S_IXGRP, stat.S_IROTH: stat.S_IXOTH}
+"""The bit that lets group or others read a file -> that which lets them pass a folder."""
+
+
+def is_closed(file: Path, root: Path, like: Path) -> bool:
+    """Return whether somebody may read the file `like`, but not `file` or its folder in `root`."""
+    if not is_readable(file):
+        return False
+    folders = [folder for folder in file.parents if root in folder.parents]
+    return any(
+        not file.stat().st_mode & read or not all(path.stat().st_mode & enter for path in folders)
+        for read, enter in _READERS.items()
+        if like.stat().st_mode & read
+    )
+
+
+def passwords_in_files(files: Iterable[Path], closed: Sequence[Path] = ()) -> list[str]:
+    """Return the passwords in `files`. In a `closed` one, each word that looks generated is one."""
+    found = passwords_written_in({str(file): text_in(file) for file in files})
+    return sorted({*found, *(key for file in closed for key in keys_among(text_in(file)))})
+
+
+def copy_masked(file: Path, copy: Path, known: Iterable[str] | None = None) -> None:
+    """Copy the content of `file` without the passwords that are `known`, or else its own."""
+    if text := text_in(file):
+        copy.write_bytes(with_stand_ins(text, file.name, known).encode(errors="surrogateescape"))
+    else:
+        shutil.copyfile(file, copy)
+
+
+def copy_beside(file: Path, copy: Path, scenario: Path) -> None:
+    """Copy a system, a workload or a nemesis next to the stored `scenario`, unless it is closed."""
+    if not is_closed(file, file.parent, scenario) and not (copy.exists() and copy.samefile(file)):
+        copy_masked(file, copy)
+
+
+def text_in(file: Path) -> str:
+    """Return the text of `file` with its own line ends; none if it is binary or too long."""
+    if not is_readable(file) or file.stat().st_size > _TEXT_BYTES_MAX:
+        return ""
+    content = file.read_bytes()
+    return "" if b"\0" in content else content.decode(errors="surrogateescape")
