@@ -13,7 +13,7 @@ import os
 import shutil
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import msgspec
@@ -231,6 +231,12 @@ def _remove_file(change: Change, here: LocalRunner) -> None:
     here(["rm", "-f", change.name])
 
 
+def _remove_packages(change: Change, here: LocalRunner) -> None:
+    """Remove packages of Debian, but not their data and settings, which may be older."""
+    with suppress(WorldFailed):  # it leaves those that another package has come to need
+        here(["dpkg", "--remove", *change.name.split()])
+
+
 def _unmount(change: Change, here: LocalRunner) -> None:
     """Unmount a file system if it is mounted, even if it is in use."""
     if os.path.ismount(change.name):
@@ -270,6 +276,7 @@ _UNDO: dict[str, Callable[[Change, LocalRunner], None]] = {
     "kernel-file": _restore_file,
     "mount": _unmount,
     "nft-table": _remove_table,
+    "packages": _remove_packages,
     "queue": _remove_queue,
 }
 """Kind of change -> function that undoes it."""

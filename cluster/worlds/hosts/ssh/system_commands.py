@@ -21,6 +21,7 @@ from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.host import IsolatedHost
 from cluster.worlds.hosts.ssh.agent_messages import ProgramEnd, SystemOrder
 from cluster.worlds.hosts.ssh.file_follower import FileFollower
+from cluster.worlds.hosts.ssh.installed import undoing_installation
 from cluster.worlds.hosts.ssh.node_commands import HOME, NodeCommands, Send, opened, repair_host
 from cluster.worlds.linux.guard import Guard
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
@@ -187,7 +188,7 @@ class SystemCommands(NodeCommands):
 
 
 def _install(program: str, install: str, changes: ChangeLog) -> None:
-    """Install `program` if it is missing. Servers that are installed are not started."""
+    """Install `program` for this run, if it is missing. Servers are not started."""
     if which(program) is not None:
         return
     reason = missing_program(program)
@@ -209,15 +210,16 @@ def _install(program: str, install: str, changes: ChangeLog) -> None:
         Path(policy.name).write_text("#!/bin/sh\nexit 101\n")
         Path(policy.name).chmod(0o755)
     try:
-        done = subprocess.run(
-            ["sh", "-c", script],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            errors="backslashreplace",
-            timeout=_INSTALL_TIMEOUT_S,
-            env=environment,
-            check=False,
-        )
+        with undoing_installation(changes):
+            done = subprocess.run(
+                ["sh", "-c", script],
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                errors="backslashreplace",
+                timeout=_INSTALL_TIMEOUT_S,
+                env=environment,
+                check=False,
+            )
     finally:
         if own_policy:
             changes.undo(policy)
