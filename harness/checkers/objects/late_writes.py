@@ -29,7 +29,7 @@ class _Timeline(NamedTuple):
     new: list[Paired]
     """Invoked after it, and acknowledged. No later restore has taken them back."""
     unknown: list[Paired]
-    """All others that may take effect."""
+    """All others that may take effect, such as one that was held while the restore lasted."""
     node_of: Callable[[Paired], str]
     healed: int
     """The position in the history from which no read may be stale."""
@@ -43,7 +43,7 @@ def _rule(find: Callable[[_Timeline], _Late]) -> Rule:
     def rule(name: str, run: Run) -> Iterator[dict[str, Any]]:
         for restore in restores_in(run.trace):
             acknowledged = were_acknowledged(run.history)
-            old = [call for call in acknowledged if call.called_ns <= restore.at_ns]
+            old = [call for call in acknowledged if call.returned_ns <= restore.began_ns]
             new = [call for call in acknowledged if call.called_ns > restore.at_ns and call.ok]
             known = {call.called for call in (*old, *new)}
             others = (call for call in paired(run.history) if call.called not in known)

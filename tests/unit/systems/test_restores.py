@@ -210,6 +210,18 @@ def test_a_message_since_the_backup_is_not_enqueued_again_behind_newer_ones(orde
     assert judged_after_the_faults("queue linearizable", QUEUE, *last).valid is valid
 
 
+def test_a_write_that_was_held_during_the_restore_may_come_after_later_ones():
+    """It was invoked before the restore had ended."""
+    held = Operation(time_ns=250, process=1, f="txn", value=[["append", 1, 2]])
+    read = (400, "txn", [["r", 1, None]], [["r", 1, [1, 3, 2]]])
+    events = [*history(appended(10, 1), appended(310, 3), read), held]
+    events += [replace(held, time_ns=320, type="ok")]
+    events = [replace(event, index=-1) for event in sorted(events, key=lambda event: event.time_ns)]
+    checker = with_further_rules("append", "strict-serializable", isolation("strict-serializable"))
+
+    assert across_restores(checker).check(run_of(events)).valid is True
+
+
 def test_a_dequeue_that_was_taken_back_removes_no_later_message():
     """Its own message has come again."""
     calls = [(10, "enqueue", 1), (110, "dequeue", None, 1), (310, "enqueue", 2)]
