@@ -144,7 +144,8 @@ def test_a_client_that_ignores_the_amount_accuses_no_database() -> None:
 @pytest.mark.parametrize(
     ("states", "silent", "valid", "words"),
     [
-        ([[1, 2], [2, 1], [1, 2]], {}, True, ""),
+        ([[1, 2], [1, 2], [1, 2]], {}, True, ""),
+        ([[1, 2], [2, 1], [1, 2]], {}, "unknown", "the nodes hold the same elements in another"),
         (
             [[1, 2], [1, 2, 2], [1, 2]],
             {},
@@ -174,7 +175,7 @@ def test_a_client_that_ignores_the_amount_accuses_no_database() -> None:
 def test_only_a_node_that_is_outvoted_is_named(
     states: list[Any], silent: Any, valid: Any, words: str
 ) -> None:
-    """The order of a list does not count, and a node that does not answer has not agreed."""
+    """The order of a list may not count, and a node that does not answer has not agreed."""
     value = {**differences(dict(zip(NODES, states, strict=False))), "silent": silent}
     verdict = NodeAgreement().check(run_of(done(0, "compare", value)))
     assert verdict.valid == valid
