@@ -60,6 +60,7 @@ _TEXT: Rule = (_is_text, "text")
 _COMMAND: Rule = (is_command, 'a list of texts, such as ["mydb", "--port", "7000"]')
 _TEXTS: Rule = (_table_of(_is_text), "a table of texts")
 _TIMEOUT: Rule = (lambda value: _is_seconds(value) and value > 0, "a number of seconds above 0")
+_LISTS_OF_PATTERNS = ("log_errors", "unset_variables")
 _PATTERNS = ("snapshot_received", "old_disk_message", "wiped_disk_message")
 _REFUSALS = {"old_disk_message": "on_old_disk", "wiped_disk_message": "on_wiped_disk"}
 HOOKS = (
@@ -94,7 +95,10 @@ _ATTRIBUTES: Mapping[str, Rule] = {
     "promises": _TEXTS,
     "version": _COMMAND,
     "versions": (_table_of(lambda one: _is_text(one) or is_command(one)), "a table of programs"),
-    "log_errors": (_list_of(lambda one: isinstance(one, str)), "a list of regular expressions"),
+    **dict.fromkeys(
+        _LISTS_OF_PATTERNS,
+        (_list_of(lambda one: isinstance(one, str)), "a list of regular expressions"),
+    ),
     "faults": (is_command, "a list of names"),
     "settle_s": (_is_seconds, "a number of seconds from 0"),
     **dict.fromkeys(
@@ -143,7 +147,7 @@ def check_values(values: Mapping[str, Any]) -> None:
         allows, words = _KEYS[name]
         if not allows(value):
             raise ValueError(f"{name}: {reprlib.repr(value)} is not allowed; allowed: {words}")
-    patterns = [("log_errors", pattern) for pattern in values.get("log_errors", ())]
+    patterns = [(name, pattern) for name in _LISTS_OF_PATTERNS for pattern in values.get(name, ())]
     for name, pattern in [*patterns, *((name, values.get(name, "")) for name in _PATTERNS)]:
         try:
             re.compile(pattern)

@@ -72,6 +72,7 @@ class ServiceDescription(msgspec.Struct, frozen=True, kw_only=True, forbid_unkno
     repair: list[list[str]] = []
     environment: dict[str, str] = {}
     log_errors: list[str] | None = None
+    unset_variables: list[str] | None = None
     assertions: bool = True
     faults: list[str] | None = None
     may_exit: bool = False
@@ -404,6 +405,7 @@ def fields_of(found: ServiceDescription, here: Path, protocol: Protocol | None) 
         "may_exit",
         "in_order",
         "log_errors",
+        "unset_variables",
         "faults",
     )
     fields |= {name: value for name in same if (value := getattr(found, name)) is not None}

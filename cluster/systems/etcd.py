@@ -81,6 +81,7 @@ class Etcd(Shipped):
     source = "https://etcd.io/docs/v3.5/learning/api_guarantees/"
     known_weaknesses = OF_ETCD
     install = "apt-get install etcd-server etcd-client"
+    unset_variables = ("ETCD(CTL|UTL)?_(?!UNSUPPORTED_ARCH).*",)
     version = ("etcd", "--version")
 
     def command(self, node: Node) -> Sequence[str]:

@@ -57,6 +57,7 @@ class MariaDB(Shipped):
     unsafe = {"innodb_flush_log_at_trx_commit": (0, 2), "innodb_snapshot_isolation": ("OFF",)}
     source = "https://mariadb.com/kb/en/set-transaction/"
     install = "apt-get install mariadb-server"
+    unset_variables = ("(MYSQL|MARIADB)_.*",)
     version = ("mariadbd", "--version")
 
     def __init__(self, **given: Any) -> None:

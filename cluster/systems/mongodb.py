@@ -41,6 +41,7 @@ class MongoDB(Shipped):
     unsafe = {"w": (1,)}
     source = "https://www.mongodb.com/docs/manual/reference/write-concern/"
     install = "micromamba install -c conda-forge mongodb"
+    unset_variables = ("MONGODB_.*",)
     version = ("mongod", "--version")
     log_errors = (r'"s":"F"',)
     ready_timeout_s = 60

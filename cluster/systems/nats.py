@@ -62,6 +62,7 @@ class Nats(Shipped):
     known_weaknesses: Sequence[Weakness] = (NATS_UNSYNCED_LOG,)
     source = "https://docs.nats.io/using-nats/developer/develop_jetstream"
     install = "apt-get install nats-server"
+    unset_variables = ("NATS_.*",)
     version = ("nats-server", "--version")
 
     def fit_to_releases(self) -> None:

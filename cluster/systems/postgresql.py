@@ -75,6 +75,16 @@ DATABASE = "template1"
 """The database that is left."""
 
 
+_LOGIN = {
+    "user": "postgres",
+    "password": "",
+    "ssl": "prefer",
+    "direct_tls": False,
+    "target_session_attrs": "any",
+}
+"""asyncpg takes what is not given from the user's ``PG`` variables and ``~/.pgpass``."""
+
+
 class PostgreSQL(Shipped):
     """A server with default durability."""
 
@@ -95,6 +105,7 @@ class PostgreSQL(Shipped):
     unsafe = {"synchronous_commit": ("off",)}
     source = "https://www.postgresql.org/docs/current/transaction-iso.html"
     install = "apt-get install postgresql"
+    unset_variables = ("PG[A-Z].*",)
     version = ("postgres", "--version")
     log_errors = (r"\bPANIC: ", r"\bwas terminated by signal (6|7|11)\b")
     known_weaknesses = (POSTGRESQL_LOCK_FILE,)
@@ -161,7 +172,7 @@ class Client:
         """With `slow` a transaction waits in the server before each statement. `login` are
         arguments of ``asyncpg.connect``, such as ``user`` and ``password``.
         """
-        self._login = {"host": node.address, "port": node.port, "user": "postgres", **login}
+        self._login = {**_LOGIN, "host": node.address, "port": node.port, **login}
         self._slow = slow
         self._database = database
         self._isolation = isolation

@@ -66,6 +66,7 @@ class RabbitMQ(Shipped):
     unsafe = {"confirms": ("no",)}
     source = "https://www.rabbitmq.com/docs/quorum-queues"
     install = "apt-get install rabbitmq-server"
+    unset_variables = ("RABBITMQ_(?!HOME$).*",)
     version = ("sh", "-c", _VERSION)
     known_weaknesses = (RABBITMQ_FEATURE_FLAGS,)
     ready_timeout_s = 120

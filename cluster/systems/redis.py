@@ -45,6 +45,7 @@ class Redis(Shipped):
     unsafe = {"appendfsync": ("everysec", "no")}
     source = "https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/"
     install = "apt-get install redis-server"
+    unset_variables = ("(REDIS|VALKEY)CLI_.*",)
     version = ("redis-server", "--version")
     log_errors = (r"REDIS BUG REPORT START", r"Bad file format reading the append only file")
     known_weaknesses: Sequence[Weakness] = (REDIS_LOG, REDIS_TORN_TRANSACTION, REDIS_UNSYNCED_READ)

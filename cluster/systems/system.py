@@ -135,6 +135,10 @@ class Service(ABC):
     """A command that prints the program's version."""
     log_errors: Sequence[str] = tuple(LOG_ERRORS)
     """Regular expressions; a matching line in a node's log is a finding."""
+    unset_variables: Sequence[str] = ()
+    """Regular expressions for the names of variables that its program and commands do not inherit
+    from the shell, where they may be meant for another installation.
+    """
     known_weaknesses: Sequence[Weakness] = ()
     """The documented ways in which it fails. A run names them, but accepts none unasked."""
     assertions: bool = True

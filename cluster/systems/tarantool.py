@@ -53,6 +53,7 @@ class Tarantool(Shipped):
     unsafe = {"wal_mode": ("write",)}
     source = "https://www.tarantool.io/en/doc/latest/reference/configuration/#cfg-binary-logging-snapshots-wal-mode"
     install = "apt-get install tarantool"
+    unset_variables = ("TT_.*",)
     version = ("tarantool", "--version")
 
     def prepare(self, node: Node) -> None:

@@ -58,6 +58,7 @@ class ZooKeeper(Shipped):
     source = "https://zookeeper.apache.org/doc/r3.8.0/zookeeperInternals.html"
     known_weaknesses = (ZOOKEEPER_FIRST_SNAPSHOT,)
     install = "apt-get install zookeeper"
+    unset_variables = ("ZOO(_.*|CFG.*|MAIN)", "(SERVER_)?JVMFLAGS")
     version = ("java", "-cp", _CLASSES, "org.apache.zookeeper.version.VersionInfoMain")
 
     def prepare(self, node: Node) -> None:

@@ -123,6 +123,7 @@ class Consul(System):
     restores_online = True
     version = ("consul", "version")
     install = "micromamba install -c conda-forge consul"
+    unset_variables = ("CONSUL_(?!LICENSE).*",)
     source = "https://developer.hashicorp.com/consul/api-docs/features/consistency"
 
     def environment(self, node: Node) -> dict[str, str]:

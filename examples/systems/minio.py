@@ -82,6 +82,7 @@ class Minio(System):
     nodes, port, ready_timeout_s = 4, 9000, 60
     version = ("minio", "--version")
     install = "micromamba install -c conda-forge minio-server"
+    unset_variables = ("MINIO_.*",)
 
     def environment(self, node: Node) -> dict[str, str]:
         """It must not call home, and must accept a drive that is not a device of its own."""

@@ -27,6 +27,7 @@ class Etcd(Service):
     port = 2379
     version = ("etcd", "--version")
     install = "apt-get install etcd-server"
+    unset_variables = ("ETCD_.*",)
 
     def command(self, node: Node) -> list[Any]:
         """Start a cluster of one."""
@@ -52,6 +53,7 @@ class Patroni(System):
     failover_timeout_s = 30  # the primary's lease lasts 20 s, the least that Patroni allows
     version = ("patroni", "--version")
     install = "pip install 'patroni[etcd3]' psycopg2-binary"
+    unset_variables = ("PATRONI_.*", "PG[A-Z].*")
 
     def command(self, node: Node) -> list[Any]:
         """Start Patroni, which starts PostgreSQL."""

@@ -73,6 +73,7 @@ class Vault(System):
     options = {"storage": ("raft", "file")}
     version = ("vault", "version")
     install = "micromamba install -c conda-forge vault"
+    unset_variables = ("VAULT_(?!LICENSE).*",)
     restores_online = True
     _keys: Any = None
     """Those that this cluster made when it was initialised."""

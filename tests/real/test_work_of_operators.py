@@ -161,6 +161,27 @@ def test_a_member_of_etcd_that_was_replaced_refuses_a_wiped_disk_too(tmp_path, r
     assert (result.valid, result.facts["wipes_refused"]) == (True, 1)
 
 
+@pytest.mark.long("systems", gate=["etcd"])
+@pytest.mark.parametrize(
+    ("system", "program", "variables", "steps"),
+    [
+        ("etcd", "etcdctl", "ETCDCTL_ENDPOINTS=other ETCD_NAME=other", ["save-backup n1"]),
+        ("postgresql", "postgresql", "PGSSLMODE=require PGTARGETSESSIONATTRS=standby", ["kill n1"]),
+        ("postgresql-replica", "postgresql", "PGSSLMODE=require PGPORT=1", ["kill n2"]),
+    ],
+    ids=["etcd", "postgresql", "postgresql-replica"],
+)
+def test_a_database_that_ships_ignores_the_variables_of_an_operator(
+    tmp_path, require, monkeypatch, *, system, program, variables, steps
+):
+    """They are meant for another installation."""
+    require(program, "reads these variables")
+    for variable in variables.split():
+        monkeypatch.setenv(*variable.split("="))
+
+    assert exact(tmp_path, system, value={"steps": steps}, world="local").valid is True
+
+
 def test_an_exact_upgrade_needs_no_keys(tmp_path):
     """It hits all nodes."""
     result = exact(tmp_path, STORE, "upgrade", versions=TWO)

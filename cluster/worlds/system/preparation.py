@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import Protocol, runtime_checkable
 
 from cluster.masking.mask import Secrets
 from cluster.node_names import by_service
@@ -20,6 +21,13 @@ from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.programs import note_command
 
 PREPARE_TIMEOUT_S = 120.0
+
+
+@runtime_checkable
+class _InheritsVariables(Protocol):
+    """A host whose programs get the variables of the user's shell."""
+
+    unset_variables: Sequence[str]
 
 
 def make_slots(
@@ -50,6 +58,8 @@ def make_slots(
         service = services[its_name]
         for number, name in enumerate(members, 1):
             host = hosts.hosts[name]
+            if isinstance(host, _InheritsVariables):
+                host.unset_variables = service.unset_variables
             node = Node(
                 name,
                 number=number,

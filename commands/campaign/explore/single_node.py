@@ -79,6 +79,7 @@ class SingleNode:
     ) -> None:
         self._secrets = secrets
         self._system, self._host, self._load = system, host, load
+        host.unset_variables = system.unset_variables
         self._thread = CallThread()
         self._node = Node(
             "n1",

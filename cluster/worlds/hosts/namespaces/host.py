@@ -52,6 +52,8 @@ class IsolatedHost(ProgramHost):
         """Gets the process that is about to start a program, for instance to trace it."""
         self.opened = ""
         """The file that gets the paths which its programs open, if these are watched."""
+        self.unset_variables: Sequence[str] = ()
+        """Those of the service whose node it runs."""
         self._network = network
         self._group = ControlGroup(f"reprise_{os.getpid()}_{id(self):x}_{name}", changes)
         self._boot_file = self.disk.source / "boot_id"
@@ -75,6 +77,7 @@ class IsolatedHost(ProgramHost):
             environment={"PATH": search_path(), **environment},
             open_files=self._limits.open_files,
             is_hook=is_hook,
+            unset_variables=self.unset_variables,
         )
         if self.opened:
             order["opened"] = self.opened

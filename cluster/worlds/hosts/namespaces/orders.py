@@ -55,14 +55,18 @@ def make_order(
     environment: Mapping[str, str],
     open_files: int,
     is_hook: bool = False,
+    unset_variables: Sequence[str] = (),
 ) -> Order:
     """Return the order for `command`. Raises WorldFailed for an unknown program or user.
 
-    The data directory is given to `user`.
+    The data directory is given to `user`. For `unset_variables`, see `Service`.
     """
     data = surroundings.data
     variables = {
-        name: value for name, value in os.environ.items() if name.lower() not in _DROPPED_VARIABLES
+        name: value
+        for name, value in os.environ.items()
+        if name.lower() not in _DROPPED_VARIABLES
+        and not any(re.fullmatch(pattern, name) for pattern in unset_variables)
     }
     owner, alias = None, False
     if user:
