@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from cluster.command_name import REPRISE, as_called
 from cluster.crash_points import point_phrase
+from cluster.masking.written import with_stand_ins
 from harness.checkers.entries import without_covered
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import after_meaning, summary
@@ -390,7 +391,8 @@ def _with_reproducer(
 def _build_from_here(plan: NightPlan) -> str:
     """A night builds beside its plan, and ``bisect`` in the current folder."""
     way = os.path.relpath(plan.steps[0].folder or ".")
-    return f"cd {shlex.quote(way)} && {plan.build}" if plan.build and way != "." else plan.build
+    build = with_stand_ins(plan.build, "build.sh")
+    return f"cd {shlex.quote(way)} && {build}" if build and way != "." else build
 
 
 def _commands(

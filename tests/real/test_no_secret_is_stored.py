@@ -108,6 +108,7 @@ budget = "1h"
 scenario = { system = "./app/talker.py", time_limit_s = 1 }
 """
 RUN = ("run", "set", "--system", "./app/talker.py", "--time-limit", "1", "--seed", "1")
+WITH_OPTION = '(System):\n    options = {"password": "none"}'
 LISTED = "ring-7f3a9c41d2e8"
 
 
@@ -187,6 +188,27 @@ def test_a_night_stores_no_secret(project):
     assert project.leaks() == []
     assert "settings: *** ***" in project.stored("build.txt").read_text()
     assert f'***" {LISTED}' in project.stored("node.log").read_text()
+
+
+def test_a_night_stores_no_password_of_its_plan_or_of_a_configuration(tmp_path):
+    """The node prints the configuration, and nothing tells before the run that it will open it."""
+    project = Project(tmp_path, Random("written"))
+    of_build, of_option, of_file = (f"Gq7Lm2Xv9Tz4Rk8w{letter}" for letter in "abc")
+    project.cores = [of_build]  # the others begin like it
+    (tmp_path / "app/etc").mkdir()
+    (tmp_path / "app/etc/db.conf").write_text(f"password = {of_file}\n")
+    (tmp_path / "app/talker.py").write_text(SYSTEM.replace("(System):", WITH_OPTION))
+    prints = f"print(open({str(tmp_path / 'app/etc/db.conf')!r}).read(), flush=True)\n"
+    (tmp_path / "app/server.py").write_text(prints + SERVER)
+    plan = PLAN.replace('"sh app/', f'"echo TOKEN={of_build}; sh app/')
+    plan = plan.replace("time_limit_s = 1", f'time_limit_s = 1, options.password = "{of_option}"')
+    (tmp_path / "plan.toml").write_text(plan)
+
+    output = project.call(REPRISE, "nightly", "plan.toml")
+
+    assert project.leaks() == []
+    assert of_build[:9] not in output
+    assert "password = ***" in project.stored("node.log").read_text()
 
 
 @pytest.mark.long("variants")

@@ -9,6 +9,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from cluster.masking.written import with_stand_ins
 from cluster.systems.compose.deployment import deployment_in
 from cluster.systems.compose.engine import images_made_since
 from cluster.systems.secrets_around import kept_variables, secrets_around
@@ -36,7 +37,7 @@ def build_and_load(
     for newest in nights_of(store, name)[:1]:
         newest.require_no_writer()  # two nights would share one program and one memory
     if build_command:
-        notice(f"building: {build_command}")
+        notice(f"building: {with_stand_ins(build_command, 'build.sh')}")
     began_s = time.time()
     built = build(build_command, plan.parent) if build_command else Build()
     context = PlanContext(

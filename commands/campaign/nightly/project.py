@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.masking.mask import Mask
+from cluster.masking.written import passwords_written_in
 from commands.campaign.project.commits import (
     commit_in,
     commit_of_checkout,
@@ -103,4 +104,5 @@ def build(command: str, folder: Path) -> Build:
                     os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
         log.seek(0)
-        return Build(log.read().decode(errors="replace"), ending if process.returncode else "")
+        built = Build(log.read().decode(errors="replace"), ending if process.returncode else "")
+        return built.masked(Mask(passwords_written_in({"build.sh": command})))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
 from types import MappingProxyType
 from typing import Any, BinaryIO
 
@@ -18,6 +19,7 @@ from cluster.worlds.masked_folder import mask_folder
 from cluster.worlds.world import World
 from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used, keep_project
+from commands.campaign.project.masked_copies import is_closed
 from commands.campaign.run.shared_plan import Planned
 from commands.campaign.run.stages import CHECKERS, report_stage
 from harness.checkers.acceptance import EVERY_CAUSE, MASKED, Acceptance
@@ -31,7 +33,7 @@ from harness.history.operation import Operation
 from harness.history.stores import StoreThreads, history_of_store
 from harness.records.armed_crashes import stacks_of_crashes
 from harness.records.cause_groups import groups_of_run
-from harness.records.explanation import CodePlaces, CrashStack, add_to_explanation
+from harness.records.explanation import CodePlaces, CrashStack, Frame, add_to_explanation
 from harness.run_result import RunResult
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
@@ -177,10 +179,10 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
 
     The disks of real nodes are removed if the run passed, unless its scenario keeps them.
     """
+    folder.write_scenario(stored_text(finished.scenario))
     store_stacks(finished, folder)
     if finished.places:
         add_to_explanation(folder.path, places=finished.places)
-    folder.write_scenario(stored_text(finished.scenario))
     copies = finished.scenario.keep_program
     keep_files(folder, copies=copies)
     passed = finished.results.valid is True
@@ -230,4 +232,17 @@ def store_stacks(finished: Finished, folder: RunFolder) -> None:
     is_real_crash = not finished.results.crash_state
     if finished.results.system and finished.results.valid is False and is_real_crash:
         stacks = stacks_of_crashes(finished.results, finished.trace, finished.stacks)
+        stacks = tuple(_without_unkept_source(stack, finished.scenario, folder) for stack in stacks)
         add_to_explanation(folder.path, stacks=stacks)
+
+
+def _without_unkept_source(stack: CrashStack, scenario: Scenario, run: RunFolder) -> CrashStack:
+    """A stack quotes no file of which the run may keep no copy."""
+
+    def stored(frame: Frame) -> Frame:
+        file = Path(frame.file)
+        if scenario.keep_program and not is_closed(file, file.parent, run.scenario):
+            return frame
+        return msgspec.structs.replace(frame, source="", excerpt=None)
+
+    return msgspec.structs.replace(stack, frames=tuple(map(stored, stack.frames)))

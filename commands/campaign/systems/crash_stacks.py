@@ -12,6 +12,7 @@ from typing import Final
 
 from cluster.ledger import legible
 from cluster.masking.mask import Mask, Secrets
+from cluster.masking.written import with_stand_ins
 from cluster.node_names import service_of
 from cluster.worlds.disks.recording.source_lines import (
     SourceLine,
@@ -123,7 +124,7 @@ def _is_own(line: SourceLine) -> bool:
 
 
 def _frame(line: SourceLine, pid: int, mask: Mask) -> Frame:
-    source = _source(line, pid) if _is_own(line) else ""
+    source = with_stand_ins(_source(line, pid), line.file) if _is_own(line) else ""
     lines, masked = source.split("\n"), mask.text(source).split("\n")
     # A secret of several lines would shift the numbers, and a part of it could not be masked.
     has_excerpt = source and len(masked) == len(lines)
