@@ -58,13 +58,16 @@ class Members(HostFaults):
         await super().launch([one for one in nodes if not self._slots[one].is_out], **changes)
 
     def _is_hooks_failure(self, slot: NodeSlot) -> bool:
-        """Return whether a hook is all that keeps a node from serving: clients were served since
-        its first call, and no node has failed.
+        """Return whether a hook is all that keeps a node from serving: since its first call
+        clients were served, no node has failed, and the new member has not given up.
         """
         since_ns = self._first_call_ns
         serves = any(other.succeeded_ns > since_ns for other in self._slots.values())
+        joiner = slot.node.name if slot.is_joining else ""
         has_exits = any(
-            isinstance(event, Stopped) and event.cause == "error" for event in self._trace
+            event.cause == "error" or (event.node == joiner and event.exit_code > 0)
+            for event in self._trace
+            if isinstance(event, Stopped) and self.start_ns + event.at_ns > since_ns
         )
         return bool(slot.changing) and serves and not has_exits
 
