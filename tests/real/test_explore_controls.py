@@ -19,11 +19,11 @@ RUN = "for n in 1 2; do echo $n >>{data}/log; sync {data}/log {data}; echo $n; d
     ("check", "more", "code"),
     [
         ("test -d {data}", (), 2),
-        ("test -f {data}/log", ("--prepare", "touch {data}/log"), 2),
+        ("cat {data}/log || true", (), 2),
         ("! test -s {output} || grep -qxFf {output} {data}/log", (), 0),
         ("! grep -qsav '^[12]$' {data}/log", ("--only", "kills"), 0),
     ],
-    ids=["accepts all", "accepts what was prepared", "rejects an empty disk", "rejects garbage"],
+    ids=["accepts all", "ignores what it reads", "rejects an empty disk", "rejects garbage"],
 )
 def test_a_check_must_reject_an_empty_disk_or_garbage(tmp_path, check, more, code):
     """One that accepts both has tested nothing."""

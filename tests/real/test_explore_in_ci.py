@@ -149,10 +149,14 @@ def test_no_daemon_outlives_its_step(explore, tmp_path, as_function):
         "echo $(setsid -f sh -c 'echo $$; exec sleep 600 >&-') >>pids"
     )
 
-    def check(data, _):
-        subprocess.run(["sh", "-c", daemon.replace("{data}", str(data))], check=True)
+    checking = f"{daemon}; test -f {{data}}/db"
 
-    found = explore(f"{daemon}; {RIGHT}", check if as_function else daemon, f"{daemon}; {PREPARE}")
+    def check(data, _):
+        subprocess.run(["sh", "-c", checking.replace("{data}", str(data))], check=True)
+
+    found = explore(
+        f"{daemon}; {RIGHT}", check if as_function else checking, f"{daemon}; {PREPARE}"
+    )
 
     pids = (tmp_path / "pids").read_text().split()
     assert (found["valid"], len(pids) > found["states"]) == (True, True)
@@ -172,7 +176,11 @@ def test_only_the_end_of_a_log_takes_room(explore):
         os.write(1, b"begun\n")
         (data / "new").touch()
 
-    assert explore(run, shout)["valid"] is True
+    def check(data, _):
+        shout()
+        return (data / "db").exists()
+
+    assert explore(run, check)["valid"] is True
 
 
 def test_only_kills_forgives_a_missing_sync_but_no_missing_write(explore):

@@ -39,8 +39,14 @@ COMMANDS = {
     "search": SEARCH.split(),
     "night": ["nightly", "plan.toml"],
     "explore": [
-        *("explore", "--run", "python3 -c 'import theirs; theirs.write(\"{data}\")'"),
-        *("--check", "python3 -c 'import theirs' {data}"),
+        *(
+            "explore",
+            "--only",
+            "kills",
+            "--run",
+            "python3 -c 'import theirs; theirs.write(\"{data}\")'",
+        ),
+        *("--check", "python3 -c 'import theirs' && ! grep -rqav '^[abc]*$' {data}"),
     ],
 }
 

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-LONG = "600h"
+LONG = "300h"
 """A budget that no test reaches, however busy the machine is."""
 
 

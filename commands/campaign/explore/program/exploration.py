@@ -65,6 +65,10 @@ _MISSED_SHARE_MAX = 0.25
 """The share of errors whose calls need not come again: threads batch their writes differently."""
 _LONGER = "give a longer --budget or a shorter load"
 _NOT_ALONE = "a failure did not come again alone"
+_ACCEPTS_ANYTHING = (
+    "--check accepts an empty disk, and files of random bytes too; "
+    "let it read from {data} what {output} says was written, and fail if that is wrong"
+)
 _LATE_S = 3.0
 """How long causes are still reduced after the budget, or after Ctrl-C."""
 
@@ -122,7 +126,7 @@ class Explorer:
         self._known: dict[Hashable, CrashCause] = {}
         """The same, by each of their signatures."""
         self._run_again: set[CrashState] = set()
-        self._has_hung = False
+        self._has_hung = self._accepts_anything = False
         self._missed = 0
         """Runs that have ended before the call that was to fail."""
         self._checked: CheckedStates
@@ -147,6 +151,8 @@ class Explorer:
                 if has_images:
                     self._judge_the_check(first)
                     self._try_everything(disk)
+                if self._accepts_anything and not self._causes:
+                    self._result.unknown.append(_ACCEPTS_ANYTHING)
                 self._note_outside(first)
             except KeyboardInterrupt:
                 self._result.interrupted = True
@@ -409,20 +415,14 @@ class Explorer:
             result.remarks.append("sync_file_range makes nothing durable, as its manual page warns")
 
     def _judge_the_check(self, first: FirstRun) -> None:
-        """Try it on disks that it must reject, or a pass would say nothing."""
         remarks, start = self._result.remarks, first.recording.start
-        accepted = ""
         if self.workers.ask(Trials.accepts, None):
-            accepted = "an empty disk"
+            self._accepts_anything = self.workers.ask(Trials.accepts_garbage)
+            remarks.append("--check also accepts an empty disk, so it proves little")
         elif self._request.steps.prepare and self.workers.ask(Trials.accepts, start):
-            accepted = "the whole output with none of its writes"
-        if accepted and self.workers.ask(Trials.accepts_garbage):
-            self._result.unknown.append(
-                f"--check accepts {accepted}, and files of random bytes too; "
-                "let it read from {data} what {output} says was written, and fail if that is wrong"
+            remarks.append(
+                "--check also accepts the whole output with none of its writes, so it proves little"
             )
-        elif accepted:
-            remarks.append(f"--check also accepts {accepted}, so it proves little")
         if not self.workers.private:
             remarks.append("this machine allows no user namespaces, so one core was used")
         if first.claimed:
