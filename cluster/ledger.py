@@ -20,7 +20,8 @@ class LedgerRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
     name at that moment (of a rename the new one, `source` the old one), `file` a number that a file
     keeps through renames (0: the operation concerns no file content), `offset` and `length` the
     range of bytes. `data` holds what a write to a mounted disk wrote; if it is shorter than
-    `length`, the bytes before it are zeros (a gap).
+    `length`, the bytes before it are zeros (a gap). A write `in_place` needed no new blocks, so a
+    full disk would have taken it.
     """
 
     sequence: int
@@ -31,6 +32,7 @@ class LedgerRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
     length: int = 0
     source: str = ""
     data: bytes = b""
+    in_place: bool = False
 
 
 class LedgerPart(msgspec.Struct, frozen=True, array_like=True):

@@ -28,6 +28,10 @@ _OF_CHILD: Final = re.compile(r"(.+) of child (\d) while (\w+)")
 _AFTER_MAINTENANCE: Final = re.compile(r"(.+) after the operation (.+)")
 
 
+OVERWRITE: Final = "overwrite"
+"""In place of an operation: the writes to these files were seen to need no new blocks."""
+
+
 class FilePlace(NamedTuple):
     """An `operation` on the `files` that match a shell pattern, in one `phase` of a node."""
 

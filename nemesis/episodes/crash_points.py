@@ -9,7 +9,7 @@ so they come first.
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final, get_args
 
 import msgspec
@@ -78,13 +78,17 @@ class LearnedSteps:
         one.
         """
         self._tried: Counter[Step] = Counter()
+        self._growing: set[str] = set()
+        """The kinds of file whose writes have needed new blocks, which a full disk refuses."""
 
     def see(
-        self, phase: str, records: Iterable[LedgerRecord], lines: Iterable[str], time_ns: int
+        self, phase: str, records: Sequence[LedgerRecord], lines: Iterable[str], time_ns: int
     ) -> None:
         """Learn from what one node did during `time_ns` of `phase`."""
         steps = Counter((LOG, kind) for kind in map(line_kind, lines) if kind)
         steps += disk_steps(records)
+        writes = disk_steps(record for record in records if not record.in_place)
+        self._growing.update(files for operation, files in writes if operation == "write")
         self._seen[phase].update(steps)
         before_ns = self._time_ns[phase]
         self._time_ns[phase] = before_ns + time_ns if phase == LOAD else max(before_ns, time_ns)
@@ -102,6 +106,9 @@ class LearnedSteps:
             for step, count in seen.items()
             if step[0] == operation and (phase != LOAD or time_ns // count <= SOON_NS)
         }
+        growing = {step: ns for step, ns in waits_ns.items() if step[1] in self._growing}
+        if operation == "write" and growing:
+            waits_ns = growing
         if not waits_ns:
             return None
         steps = sorted(waits_ns, key=self._seen[LOAD].__getitem__, reverse=True)

@@ -9,6 +9,7 @@ from typing import Any, Final
 from harness.list_entries import (
     BUSY,
     IDLE,
+    OVERWRITE,
     RUNNING,
     SERVING,
     STARTING,
@@ -81,7 +82,11 @@ def _places_of(fault: Fault[Any], target: Target, seen: Seen) -> Sequence[Place 
     counts = {place_from(words): count for words, count in seen.get(target.name, {}).items()}
     if fault.at_files:
         files = {place: count for place, count in counts.items() if isinstance(place, FilePlace)}
-        return fault.at_files(_rare_first(with_random_names_joined(files, _RANDOM_NAMES_MIN)))
+        joined = with_random_names_joined(files, _RANDOM_NAMES_MIN)
+        places = [place for place in _rare_first(joined) if place.operation != OVERWRITE]
+        if fault is listed.FULL_DISK:  # which refuses only new blocks
+            places = [place for place in places if not joined[place._replace(operation=OVERWRITE)]]
+        return fault.at_files(places)
     numbers = sorted({place.number for place in counts if isinstance(place, ChildPlace)})
     return [ChildPlace(number, moment) for number in numbers for moment in (BUSY, IDLE)]
 

@@ -20,6 +20,7 @@ from harness.list_entries import (
     BUSY,
     CATCHING_UP,
     CHILDREN_MAX,
+    OVERWRITE,
     RUNNING,
     SERVING,
     STARTING,
@@ -170,4 +171,10 @@ def file_places(records: Sequence[LedgerRecord], phase: str) -> Counter[FilePlac
         # A file that has lost its name is gone after any crash.
         if operation in _OPERATIONS and (path or operation == "fsync_dir"):
             counts[FilePlace(operation, kind_of_path(path) or TOP_FOLDER, phase)] += count
+    writes = [record for record in records if record.operation == "write"]
+    growing = dict.fromkeys(record.path for record in writes if not record.in_place)
+    growing_kinds = set(map(kind_of_path, growing))
+    for place in [*counts]:
+        if place.operation == "write" and place.files not in growing_kinds:
+            counts[place._replace(operation=OVERWRITE)] = 1
     return counts

@@ -20,6 +20,7 @@ import struct
 import subprocess
 import sys
 import threading
+import time
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -424,6 +425,22 @@ def test_a_sync_of_another_disk_stores_nothing(disk):
     assert left_by(calls, disk, disk.mount / "elsewhere") == ("old", b"--")
 
 
+def test_a_disk_knows_when_its_syncs_cannot_be_held(require, tmp_path):
+    """Linux allows one listener, and here the program is below another."""
+    require("fuse", "is the disk that would miss them")
+    with PowerDisk(tmp_path / "source", tmp_path / "mount") as disk:
+        outer, other_end = socket.socketpair()
+        with outer, other_end, answer_calls(disk) as channel:
+            files = [outer.fileno(), channel.fileno()]
+            code = f"from cluster.worlds.linux.held_calls import *; [*map(hold_calls, {files})]"
+            words = [sys.executable, "-c", code]
+            subprocess.run(words, pass_fds=files, cwd=LIMITS.parents[1], check=True)
+        end_s = time.monotonic() + 60
+        while not disk.may_miss_syncs:
+            assert time.monotonic() < end_s
+            time.sleep(0.005)
+
+
 def as_a_node(disk: PowerDisk, code: str) -> None:
     """Run Python on `disk`, under the filter that the programs of nodes have."""
     with answer_calls(disk) as channel:
@@ -544,6 +561,12 @@ def a_removed_folder(files: Files):
     yield os.fstat(folder).st_nlink, os.fsync(folder), os.fchmod(folder, 0o700)
 
 
+def time_of_birth(files: Files):
+    words = ["stat", "--format", "%W %Y %s %h %F", files.folder / "data"]
+    born_s, *rest = subprocess.check_output(words, text=True).split()
+    yield abs(int(born_s) - time.time()) < 600, rest
+
+
 def a_long_listing(files: Files):
     for number in range(700):
         (files.folder / "sub" / f"{number:040}").touch()
@@ -568,6 +591,7 @@ ANSWERS = {
         255,
     ],
     a_removed_folder: [(0, None, None)],
+    time_of_birth: [(True, ["0", str(SIZE), "1", "regular", "file"])],
     a_long_listing: [700],
 }
 

@@ -93,6 +93,17 @@ def test_a_store_may_sync_its_whole_disk(tmp_path: Path, sync: str, *, valid: bo
     assert json.loads(done.stdout)["valid"] is valid, done.stdout
 
 
+@pytest.mark.long("variants")
+@pytest.mark.parametrize(("sync", "valid"), [("libc.syncfs(log)", "unknown"), ("pass", False)])
+def test_in_docker_a_loss_after_syncfs_is_unknown(tmp_path, require, sync: str, valid) -> None:
+    """No filter holds the calls of a container, but they are counted."""
+    require("docker", "runs the node")
+    results = json.loads(run(tmp_path, "docker", sync=sync).stdout)
+
+    assert results["valid"] == valid
+    assert ("syncfs" in str(results["evidence"])) is (valid == "unknown")
+
+
 @pytest.mark.parametrize("world", ["local", "sim"])
 @pytest.mark.parametrize(("sync", "valid"), [("pass", "unknown"), ("os.fsync(log)", True)])
 def test_only_a_failure_is_unknown_after_a_refused_call(

@@ -35,7 +35,7 @@ _ONLY_IF = {
 def hold_calls(channel: int) -> None:
     """Filter this process and its descendants, and send the listener through the socket `channel`.
 
-    Nothing is sent if Linux refuses, as it does below another filter that has a listener.
+    The message has none if Linux refuses, as it does below another filter that has a listener.
     """
     sender = _socket.socket(fileno=channel)
     # With this flag of Linux 5.19, no signal ends a call that is being answered.
@@ -45,6 +45,8 @@ def hold_calls(channel: int) -> None:
             sender.sendmsg([b"."], [rights])
             os.close(listener)
             break
+    else:
+        sender.send(b".")
     sender.close()
 
 

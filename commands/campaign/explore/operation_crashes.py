@@ -49,6 +49,7 @@ from commands.campaign.judge.run_record import CRASH_STATE, RunRecord
 from commands.campaign.judge.verdict import judge
 from harness.checkers.checker import Valid
 from harness.checkers.run.disk_control import not_on_disks
+from harness.checkers.run.disk_differences import refusals_in_words
 from harness.records.crash_causes import CrashCause
 
 KINDS = ("write", "fsync", "rename")
@@ -182,6 +183,11 @@ def explore_system(
         is_on_disk = not load or loop.wait_for(node.check(unwritten, disk.output)) is not None
         exploring = _Exploring(CheckedStates(disk, check), recorded, bounds, load=load)
         found = exploring.explore(end_s, folder / "findings", progress)
+        if found.valid is False and (
+            refused := loop.wait_for(hosts.hosts["n1"].disk_differences())
+        ):
+            doubt = f"{refusals_in_words({'n1': refused})}, and the findings may follow from that"
+            return msgspec.structs.replace(found, valid="unknown", unknown=[doubt, *found.unknown])
         if is_on_disk or found.valid is False:
             return found
         what = not_on_disks("the node had every acknowledged write")

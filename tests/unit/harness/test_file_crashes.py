@@ -30,6 +30,15 @@ def ledger(*operations: str) -> list[LedgerRecord]:
     return [LedgerRecord(number, *pair) for number, pair in enumerate(words, 1)]
 
 
+def test_files_that_are_only_overwritten_are_marked_so():
+    """A full disk takes such writes, so the list of faults aims none at them."""
+    records = [*ledger("write db"), LedgerRecord(2, "write", "wal", in_place=True)]
+
+    places = {(place.operation, place.files) for place in file_places(records, "serving")}
+
+    assert places == {("write", "db"), ("write", "wal"), ("overwrite", "wal")}
+
+
 def explorer(**how: Any) -> FileCrashes:
     scenario = Scenario(workload="set", system="etcd", world="local", nodes=3)
     return FileCrashes(scenario, 3600, **{"restart": False, "power": False, "most": None, **how})

@@ -12,10 +12,12 @@ a daemon that was killed; its record of un-synced work is lost, so their removal
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import os
 import shutil
 import stat
+import struct
 from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -29,6 +31,19 @@ from cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
 
 Losable = tuple[Literal["bytes", "name"], str]
 """The bytes of files whose path matches a shell pattern, or the changes of such names."""
+
+_AT_CWD, _NO_FOLLOW, _BIRTH = -100, 0x100, 0x800
+_STATX = struct.Struct("80xqI164x")
+"""The time of birth in a ``struct statx``."""
+_libc = ctypes.CDLL(None)
+
+
+def birth_ns(real_path: str) -> int:
+    """Return when a file was created; 0: it is gone, or its file system does not tell."""
+    found = ctypes.create_string_buffer(_STATX.size)
+    _libc.statx(_AT_CWD, os.fsencode(real_path), _NO_FOLLOW, _BIRTH, found)
+    seconds, nanoseconds = _STATX.unpack(found.raw)
+    return int(seconds * 10**9 + nanoseconds)
 
 
 class Backing:

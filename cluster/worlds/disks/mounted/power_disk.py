@@ -152,6 +152,8 @@ class PowerDisk:
     ) -> None:
         self.source = source.absolute()
         self.mount = mount.absolute()
+        self.may_miss_syncs = False
+        """Whether a program has run on it without the filter of `unseen_calls`."""
         self._owner = owner
         self._name_rule = name_rule
         self._zeros = zeros

@@ -13,7 +13,7 @@ MKNOD, MKDIR, UNLINK, RMDIR, RENAME, LINK, OPEN, READ, WRITE, STATFS, RELEASE = 
 FSYNC, SETXATTR, GETXATTR, LISTXATTR, REMOVEXATTR = range(20, 25)
 INIT, OPENDIR, READDIR, RELEASEDIR, FSYNCDIR = range(26, 31)
 CREATE, INTERRUPT, IOCTL, BATCH_FORGET, FALLOCATE = 35, 36, 39, 42, 43
-RENAME2, LSEEK, TMPFILE = 45, 46, 51
+RENAME2, LSEEK, TMPFILE, STATX = 45, 46, 51, 52
 
 SETS_MODE, SETS_USER, SETS_GROUP, SETS_SIZE, SETS_ACCESSED, SETS_MODIFIED = 1, 2, 4, 8, 16, 32
 ACCESSED_NOW, MODIFIED_NOW = 128, 256
@@ -50,6 +50,8 @@ _INVALIDATE_INODE = 2
 _OFFER, _AGREEMENT = Struct("8xII"), Struct("IIIIHHIIH34x")
 _STATUS = Struct("QQQqqqIIIIIIIII4x")
 _ENTRY, _ATTRIBUTES = Struct("Q24xII"), Struct("8xI4x")
+_EXTENDED_STATUS = Struct("8xI20xII8xIIIH2xQQQ8x" + 4 * "qI4x" + "II120x")
+_BASIC_FIELDS, _BIRTH_FIELD = 0x7FF, 0x800
 _LISTED, _SPACE, _STALE = Struct("QQII"), Struct("QQQQQIII28x"), Struct("Qqq")
 
 
@@ -93,6 +95,20 @@ def entry(node: int, status: Status) -> bytes:
 def attributes(status: Status) -> bytes:
     """Return the reply to getattr and setattr."""
     return _ATTRIBUTES.pack(_CACHE_NS) + _packed(status)
+
+
+def with_birth(status: Status, born_ns: int) -> bytes:
+    """Return the reply to statx, which also has the time of birth unless that is 0."""
+    accessed_ns, modified_ns, changed_ns = status.times_ns
+    times_ns = (accessed_ns, born_ns, changed_ns, modified_ns)
+    return _EXTENDED_STATUS.pack(
+        _CACHE_NS,
+        _BASIC_FIELDS | (_BIRTH_FIELD if born_ns else 0),
+        *(status.block_bytes, status.links, status.user, status.group, status.mode),
+        *(status.inode, status.size, status.blocks),
+        *(part for time_ns in times_ns for part in divmod(time_ns, 10**9)),
+        *(os.major(status.device), os.minor(status.device)),
+    )
 
 
 def listed(name: str, inode: int, mode: int, position: int) -> bytes:

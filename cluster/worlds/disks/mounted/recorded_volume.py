@@ -83,8 +83,6 @@ class RecordedVolume(Volume):
     def next_operation(self) -> None:
         """Stream the operations so far, which are complete."""
         self._flush()
-        if self._stream and self.differences:  # a crash state could fail because of that
-            self.end_recording(f"has a disk that did not carry out {', '.join(self.differences)}")
 
     def take_name(self, path: str, last_name: str) -> None:
         super().take_name(path, last_name)

@@ -60,6 +60,7 @@ class Recorder:
         length: int = 0,
         source: str = "",
         data: bytes = b"",
+        in_place: bool = False,
     ) -> None:
         """Append one record; `inode` is 0 if the operation does not concern the content of
         a file.
@@ -78,6 +79,7 @@ class Recorder:
                 length,
                 legible(source),
                 data,
+                in_place,
             )
         )
         self._data_bytes += len(data)

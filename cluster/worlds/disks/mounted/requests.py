@@ -84,6 +84,7 @@ class Requests:
             protocol.FSYNCDIR: self._sync_directory,
             protocol.RELEASEDIR: self._release_directory,
             protocol.GETATTR: self._attributes,
+            protocol.STATX: self._attributes_with_birth,
             protocol.SETATTR: self._set_attributes,
             protocol.READLINK: lambda node, _: os.fsencode(operations.readlink(self._path(node))),
             protocol.STATFS: lambda _node, _body: protocol.space(operations.statfs()),
@@ -259,6 +260,10 @@ class Requests:
 
     def _attributes(self, node: int, _: bytes) -> bytes:
         return protocol.attributes(self._operations.getattr(self._path(node)))
+
+    def _attributes_with_birth(self, node: int, _: bytes) -> bytes:
+        path = self._path(node)
+        return protocol.with_birth(self._operations.getattr(path), self._operations.born_ns(path))
 
     def _set_attributes(self, node: int, body: bytes) -> bytes:
         sets, size, *times, mode, user, group = CHANGES.unpack(body)

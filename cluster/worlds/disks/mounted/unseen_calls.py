@@ -43,7 +43,9 @@ def answer_calls(disk: PowerDisk) -> socket.socket:
 
 def _serve(channel: socket.socket, disk: PowerDisk) -> None:
     with channel:
-        listeners = socket.recv_fds(channel, 1, 1)[1]
+        message, listeners, *_ = socket.recv_fds(channel, 1, 1)
+    if message and not listeners:
+        disk.may_miss_syncs = True
     for listener in listeners:
         os.set_inheritable(listener, False)
         waiting = select.poll()

@@ -358,16 +358,6 @@ class Volume:
         change(self.real_path(path))
         self._journal.touched(self.attributes(path).st_ino)
 
-    def set_extended(self, path: str, name: str, value: bytes, flags: int) -> None:
-        """Implement lsetxattr(2), if the file system of the real files has it."""
-        try:
-            os.setxattr(self.real_path(path), name, value, flags, follow_symlinks=False)
-        except OSError as error:
-            if error.errno == errno.EOPNOTSUPP and name.startswith("user."):
-                self.differences["setxattr"] = None
-            raise
-        self.set_attribute(lambda _real: None, path)
-
     def read_link(self, path: str) -> str:
         """Implement readlink(2)."""
         return os.readlink(self.real_path(path))
@@ -518,8 +508,15 @@ class Volume:
             for one in undo:
                 self._syncs.timeline.now(file.inode, partial(self._bytes.changing, file.inode, one))
         name = self._visible_name(path)
+        in_place = self.reserved.covers(file.inode, span, [one[:2] for one in undo if one[3]])
         self.recorder.record(
-            operation, name, inode=file.inode, offset=first, length=end - first, data=data
+            operation,
+            name,
+            inode=file.inode,
+            offset=first,
+            length=end - first,
+            data=data,
+            in_place=in_place,
         )
         if self._bytes.written_back > written_back:
             self.recorder.record("written_back", name, inode=file.inode)

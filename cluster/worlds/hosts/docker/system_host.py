@@ -22,6 +22,7 @@ from cluster.worlds.hosts.namespaces.process import RunningProgram
 from cluster.worlds.hosts.namespaces.program_host import ProgramHost
 from cluster.worlds.linux.limits import GroupLimits, group_of
 from cluster.worlds.linux.repair_journal import ChangeLog
+from cluster.worlds.linux.sync_counter import SyncCounter, can_count
 from cluster.worlds.world import Limits
 
 if TYPE_CHECKING:
@@ -54,6 +55,17 @@ class ContainerHost(ProgramHost):
         super().__init__(name, address, **disk)
         self._place, self._changes = place, changes
         self._group: GroupLimits | None = None
+        self._syncs = SyncCounter()
+        """Docker starts its programs, so their `sync` and `syncfs` store nothing on its disk."""
+
+    def close(self) -> None:
+        super().close()
+        self._syncs.close()
+
+    def _missed_syncs(self) -> str:
+        if not can_count():
+            return "any sync or syncfs (this kernel cannot count them; use --world local)"
+        return "sync or syncfs (use --world local)" if self._syncs.calls else ""
 
     async def await_past_exit(self) -> None:
         """See `cluster.worlds.system.processes.TellsExitsLate`."""
@@ -113,6 +125,7 @@ class ContainerHost(ProgramHost):
 
     def _start(self, container: Container, *, is_kept: bool = False) -> ContainerProgram:
         program = ContainerProgram(container, self.log, is_kept=is_kept)
+        self._syncs.watch(program.members())
         self._group = None
         self._limit_group(program, self._limits)
         return program

@@ -57,6 +57,7 @@ from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
 __all__ = ["DiskCrash", "Ended", "ProgramHost", "Struck"]
 
 _KILLED_S = 5.0
+_UNWATCHED_SYNCS = "any sync or syncfs (seccomp cannot hold them here; use --world sim)"
 _OF_HOOKS = {HOOK_VARIABLE: "1"}
 
 Ended = Callable[[int, int], None]
@@ -144,6 +145,10 @@ class ProgramHost(ABC):
     @abstractmethod
     def _limit_group(self, program: RunningProgram | None, limits: Limits) -> None:
         """Limit processor and memory of `program` and of those that are started later."""
+
+    def _missed_syncs(self) -> str:
+        """Return which calls of `sync` and `syncfs` have stored nothing, with a remedy."""
+        return _UNWATCHED_SYNCS if self.disk.may_miss_syncs else ""
 
     def _launch_inside(
         self, command: Sequence[str], environment: Mapping[str, str], output: Path
@@ -384,8 +389,10 @@ class ProgramHost(ABC):
         await asyncio.to_thread(self._cut_power)
 
     async def disk_differences(self) -> list[str]:
-        """See `SystemHost`."""
-        return (await asyncio.to_thread(self.disk.status)).differences
+        """See `SystemHost`. A missed sync matters only to a power loss and to crash states."""
+        status = await asyncio.to_thread(self.disk.status)
+        missed = self._missed_syncs() if status.losses or self.recorded_folder else ""
+        return [*status.differences, *filter(None, [missed])]
 
     async def lost_work(self) -> LostWork:
         return (await asyncio.to_thread(self.disk.status)).lost

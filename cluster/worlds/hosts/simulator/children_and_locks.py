@@ -14,6 +14,7 @@ from signal import SIGCHLD, SIGSTOP
 from struct import pack, unpack_from
 
 from cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
+from cluster.worlds.hosts.simulator.disk import LEASES
 from cluster.worlds.hosts.simulator.guests import POINTER, RESULT, STACK, Process, Thread
 from cluster.worlds.hosts.simulator.pending_signals import has_signal
 from cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, Scheduler
@@ -97,7 +98,7 @@ class ChildrenAndLocks:
         if command in (fcntl.F_SETLKW, fcntl.F_OFD_SETLKW):  # each follows its F_SETLK
             self._try(thread, {1: command - 1}, is_taken, _LOCK_RETRY_NS)
         elif command == fcntl.F_SETLEASE:  # the supervisor opens the file too, and would wait
-            thread.refuse("leases of files", errno.EINVAL)
+            thread.refuse(LEASES, errno.EINVAL)
         else:  # the kernel sends the signal, but nobody is woken
             thread.node.ignored["SIGIO while a thread waits"] = None
 

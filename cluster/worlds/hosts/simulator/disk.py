@@ -32,6 +32,8 @@ from cluster.worlds.hosts.simulator.guests import Node, Thread
 from cluster.worlds.hosts.simulator.scheduler import throw
 from cluster.worlds.linux.abi import BIND, mount
 
+LEASES = "leases of files"
+"""The simulator refuses them, on its disks too."""
 _RECORDS_MAX = 20_000
 _LENT = -1
 _KEEP_PATHS = frozenset({"write", "truncate", "fsync", "fsync_dir"})
@@ -67,13 +69,20 @@ class _Ledger(Recorder):
         length: int = 0,
         source: str = "",
         data: bytes = b"",
+        in_place: bool = False,
     ) -> None:
         if operation not in _KEEP_PATHS:
             self.paths.clear()
         if self.watcher:
             self.watcher(operation, path, offset, length, source, data)
-        Recorder.record(
-            self, operation, path, inode=inode, offset=offset, length=length, source=source
+        super().record(
+            operation,
+            path,
+            inode=inode,
+            source=source,
+            in_place=in_place,
+            offset=offset,
+            length=length,
         )
 
 
@@ -127,7 +136,9 @@ class _Volume(Volume):
         self._first.changing(file.inode, is_mapped=True)
         undo = (first, end, os.fstat(file.descriptor).st_size, old)
         self._syncs.timeline.now(file.inode, partial(self._bytes.changing, file.inode, undo))
-        self.recorder.record("write", path, inode=file.inode, offset=first, length=end - first)
+        self.recorder.record(
+            "write", path, inode=file.inode, offset=first, length=end - first, in_place=True
+        )
 
 
 class _Syncing(NamedTuple):
@@ -359,4 +370,5 @@ class Disk:
         lost = lost_work(*volume.lost, volume.zeroed, volume.first_files)
         newest, errors = volume.recorder.newest, volume.device.errors
         status = (False, volume.losses, volume.written_back, newest, lost, errors)
-        return StatusReply(*status, volume.file_syncs, [*volume.differences])
+        differences = [*volume.differences, *([LEASES] if LEASES in self.node.refused else [])]
+        return StatusReply(*status, volume.file_syncs, differences)

@@ -98,6 +98,10 @@ class SimulatedHost(ProgramHost):
         self.tear_by(seed)
         self._is_silenced = False
 
+    def _missed_syncs(self) -> str:
+        """Return none: the supervisor sees every call."""
+        return ""
+
     def run(self, command: Sequence[str], **given: Any) -> None:
         """See `ProgramHost`; a command of `System.prepare` may have been run for all seeds."""
         words = ascii((command, given))

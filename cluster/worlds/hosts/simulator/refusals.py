@@ -20,7 +20,7 @@ from cluster.worlds.hosts.simulator.system_calls import (
     PERSONALITY,
     handles,
 )
-from cluster.worlds.linux.abi import int32
+from cluster.worlds.linux.abi import AT_CWD, int32
 
 _TERMINALS = 0x54
 """A type of ioctl; it also has those for all descriptors, such as FIONREAD."""
@@ -28,6 +28,8 @@ _GET_ADDRESS, _GET_MASK = 0x8915, 0x891B
 _OF_NETWORK = {0x8905, 0x8910, 0x8912, 0x8913, 0x8917, 0x8919, 0x891D, 0x8921, 0x8927, 0x8933}
 _OF_NETWORK |= {0x8942, 0x8970, _GET_ADDRESS, _GET_MASK}
 """The ioctls that ask about a socket, or about the devices of its node."""
+_WITH_A_PATH = ("openat2", "fchmodat2", "name_to_handle_at")
+_EXACT_EVENTS = "the exact events of inotify"
 _NO_LIMIT = (1 << 64) - 1
 
 
@@ -39,8 +41,16 @@ class Refusals:
         self._disks = disks
 
     @handles(*ABSENT.split(), timed=False)
-    def _absent(self, thread: Thread, *_: int) -> None:
-        thread.refuse(NAMES[thread.number], errno.ENOSYS)
+    def _absent(self, thread: Thread, folder: int, address: int, *_: int) -> None:
+        if (name := NAMES[thread.number]) in _WITH_A_PATH:
+            self._note_on_disk(name, thread.path(folder, address))
+        thread.refuse(name, errno.ENOSYS)
+
+    def _note_on_disk(self, call: str, path: str) -> None:
+        """Note a difference from ext4, if `path` is on a disk."""
+        for disk in self._disks.values():
+            if f"{os.path.realpath(path)}/".startswith(f"{disk.data}/"):
+                disk.volume.differences[call] = None
 
     @handles(*IGNORED.split(), timed=False)
     def _ignored(self, thread: Thread, *_: int) -> None:
@@ -91,9 +101,10 @@ class Refusals:
             thread.rewrite({2: 0})
 
     @handles("inotify_add_watch", timed=False)
-    def _watch(self, thread: Thread, *_: int) -> None:
+    def _watch(self, thread: Thread, _: int, address: int, *__: int) -> None:
         """The kernel reports what we do for a call: for a removal, a move to a hidden folder."""
-        thread.node.ignored["the exact events of inotify"] = None
+        thread.node.ignored[_EXACT_EVENTS] = None
+        self._note_on_disk(_EXACT_EVENTS, thread.path(AT_CWD, address))
 
 
 def _control_file(thread: Thread, disk: Disk, request: int, address: int) -> None:

@@ -21,6 +21,7 @@ from commands.campaign.systems.observation import Observed
 from commands.campaign.systems.real_world import real_world
 from commands.campaign.systems.resolved_run import ResolvedRun
 from harness.checkers.checker import Checker
+from harness.checkers.run.disk_differences import refusals_in_words
 from harness.run_result import RunResult
 from harness.scenario import Scenario
 from harness.store import RunFolder
@@ -66,6 +67,7 @@ def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes
         operations = disk.recording.operations
         operations[:] = [replace(one, at_ns=one.at_ns - began_ns) for one in operations]
     cut_ns = min(disk.cut.at_ns for disk in world.disks.values()) - began_ns
+    refused = world.disk_differences
     return Life(
         scenario=scenario,
         disks=world.disks,
@@ -80,7 +82,7 @@ def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes
         methods=sorted(observed.methods),
         program=observed.program,
         first_start_ns=observed.first_start_ns,
-        obstacle=world.obstacle,
+        obstacle=refusals_in_words(refused) if refused else world.obstacle,
         rounds=[(first - began_ns, end - began_ns) for first, end in world.writeback.rounds],
         versions_after_crashes=world.versions if world.system.upgrades_after_crash else (),
     )

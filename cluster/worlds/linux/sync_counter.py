@@ -1,0 +1,83 @@
+"""Counts the calls of `sync` and `syncfs` in processes that somebody else has started.
+
+No seccomp filter can be given to these afterwards. So root counts at the kernel's tracepoints.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import struct
+from collections.abc import Iterable
+from contextlib import ExitStack, suppress
+from functools import cache
+
+from cluster.worlds.linux import entering
+
+_PERF_EVENT_OPEN = {"x86_64": 298, "aarch64": 241}
+_FSOPEN, _FSCONFIG, _FSMOUNT, _CREATE, _CLOSE_ON_EXEC = 430, 431, 432, 6, 1
+_TRACEPOINT, _INHERIT, _EVENT_CLOSE_ON_EXEC = 2, 2, 8
+_EVENT = struct.Struct("IIQ24xQ16x")
+"""Of a ``perf_event_attr``: type, size, which tracepoint, and flags."""
+
+
+class SyncCounter:
+    """Counts in the threads that it is given, and in all that they start."""
+
+    def __init__(self) -> None:
+        self._events: list[int] = []
+        self._of_ended = 0
+
+    def watch(self, processes: Iterable[int]) -> None:
+        """Count in these processes from now on; the earlier ones must have ended."""
+        self.close()
+        for process in processes:
+            with suppress(OSError):  # it has ended
+                for thread in map(int, os.listdir(f"/proc/{process}/task")):  # noqa: PTH208
+                    self._events += (_open_event(point, thread) for point in _tracepoints())
+
+    @property
+    def calls(self) -> int:
+        """How many there were so far."""
+        counts = (struct.unpack("Q", os.read(event, 8))[0] for event in self._events)
+        return self._of_ended + int(sum(counts))
+
+    def close(self) -> None:
+        """Stop counting."""
+        self._of_ended = self.calls
+        while self._events:
+            os.close(self._events.pop())
+
+
+def can_count() -> bool:
+    """Return whether this kernel has the tracepoints, and this user may use them."""
+    return bool(_tracepoints())
+
+
+@cache
+def _tracepoints() -> list[int]:
+    """Return their numbers, from a tracefs that is mounted nowhere."""
+    with suppress(OSError), ExitStack() as closing:
+        closing.callback(os.close, context := _call(_FSOPEN, b"tracefs", _CLOSE_ON_EXEC))
+        _call(_FSCONFIG, context, _CREATE, 0, 0, 0)
+        closing.callback(os.close, root := _call(_FSMOUNT, context, _CLOSE_ON_EXEC, 0))
+        points = []
+        for name in ("sync", "syncfs"):
+            file = os.open(f"events/syscalls/sys_enter_{name}/id", os.O_RDONLY, dir_fd=root)
+            closing.callback(os.close, file)
+            points.append(int(os.read(file, 32)))
+            # This stays open, because closing the last event of a tracepoint takes long.
+            _open_event(points[-1], 0)
+        return points
+    return []
+
+
+def _open_event(point: int, thread: int) -> int:
+    event = _EVENT.pack(_TRACEPOINT, _EVENT.size, point, _INHERIT if thread else 0)
+    number = _PERF_EVENT_OPEN.get(os.uname().machine, -1)
+    return _call(number, event, thread, -1, -1, _EVENT_CLOSE_ON_EXEC)
+
+
+def _call(*arguments: int | bytes) -> int:
+    words = (ctypes.c_long(word) if isinstance(word, int) else word for word in arguments)
+    return entering.call("syscall", *words)
