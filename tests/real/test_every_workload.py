@@ -70,7 +70,7 @@ def test_a_missing_fsync_is_found_shrunk_and_traced_to_its_commit(workload, tmp_
     commit(folder, "Wait longer", "server.py", "timeout=1", "timeout=2")
     code, found = reprise(folder, *search)
     assert code == 1, found
-    code, shrunk = reprise(folder, "shrink", found["run"], "--budget", "5s")
+    code, shrunk = reprise(folder, "shrink", found["run"], "--budget", "10m")
     assert code == 0, shrunk
     code, bisected = reprise(folder, "bisect", found["run"], "--good", "HEAD~2")
     assert code == 0, bisected

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
+from pprint import pformat
 from typing import Final
 
 import msgspec
@@ -11,6 +12,7 @@ import msgspec
 from commands.campaign.project.copies import relative_paths
 from commands.campaign.project.extensions import is_file as is_extension
 from commands.campaign.project.systems import is_file
+from commands.campaign.repeating.reached_crashes import faults_to_reach
 from commands.campaign.run.outcome import stored_text
 from commands.campaign.shrink.seed_count import NOT_MEASURED, seed_count
 from commands.campaign.systems.joint_scenarios import with_renamed
@@ -36,12 +38,17 @@ SEEDS = range({seed}, {seed} + {seeds})
 
 SCENARIO = {scenario}
 
+# A seed that passes without these faults proves nothing.
+FAULTS = {faults}
+
 
 def test_the_failure_is_gone(tmp_path):
     """No seed is invalid, and not all are unknown."""
     passed = 0
     for seed in SEEDS:
-        result = reprise.run(scenario=SCENARIO, {folder}seed=seed, store=tmp_path)
+        result = reprise.run(
+            scenario=SCENARIO, {folder}seed=seed, must_reach=FAULTS, store=tmp_path
+        )
         findings = [f"{{one['checker']}}: {{one['what']}}" for one in result.findings]
         about = "\\n".join([*findings, f"seed {{seed}}{of}", f"run: {{result.folder}}"])
 
@@ -74,7 +81,10 @@ def write_test(
     seeds = seed_count(scenario, others)
     # A recording whose stage took no effect is unknown, and one that did is not enough.
     is_recorded = scenario.drawn.states is not None
+    is_exact = bool(scenario.faults) and not is_recorded and run.results.exists()
+    faults = faults_to_reach(run.read_results().facts) if is_exact else {}
     text = _TEST.format(
+        faults=pformat(faults, sort_dicts=False),
         failure=_signature(cause, run),
         project=_PROJECT.format(arguments=given) if project else "",
         folder="folder=PROJECT, " if project else "",
