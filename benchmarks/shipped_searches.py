@@ -161,21 +161,14 @@ def controls(given: argparse.Namespace) -> None:
     """Print a row about a search of one minute for each system."""
     print("| System | Verdict | Seeds | Disk controls | Beside |")
     print("| --- " * 5 + "|")
-    for name in (
-        given.only.split(",") if given.only else [*(row.name for row in SHIPPED), *EXAMPLES]
-    ):
+    everything = [*(row.name for row in SHIPPED), *EXAMPLES]
+    for name in given.only.split(",") if given.only else everything:
         found = search_of_a_minute(name, ROOT, given)
         beside = ""
         if given.beside and found["valid"] is not True:
             beside = verdict_of(search_of_a_minute(name, given.beside.resolve(), given))
         time = f"{found.get('disk_control_s', 0):.1f} s"
-        cells = [
-            name,
-            verdict_of(found),
-            found.get("seeds", 0),
-            time,
-            beside and verdict_of(beside),
-        ]
+        cells = [name, verdict_of(found), str(found.get("seeds", 0)), time, beside]
         print(f"| {' | '.join(cells)} |", flush=True)
 
 

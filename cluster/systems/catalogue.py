@@ -31,6 +31,14 @@ SHIPPED = (
     EntryPoint("zookeeper", "cluster.systems.zookeeper:ZooKeeper", GROUP),
 )
 """The systems that ship with Reprise."""
+_OF_ANY_PROGRAM = ("maelstrom",)
+
+
+def is_known_program(system: str) -> bool:
+    """Return whether Reprise has written both the command and the client of the system with this
+    name, and knows its program. Its own tests then show what others must show in each search.
+    """
+    return system not in _OF_ANY_PROGRAM and any(system == row.name for row in SHIPPED)
 
 
 def registered_systems() -> dict[str, EntryPoint]:

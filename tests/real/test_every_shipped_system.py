@@ -12,6 +12,9 @@ import pytest
 import reprise
 from cluster.systems.catalogue import SHIPPED
 from commands.campaign.project.systems import load_system
+from commands.campaign.systems.disk_control import control_of
+from commands.cli.call_arguments import checked_scenario
+from harness.scenario import dump_scenario
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -174,3 +177,18 @@ def test_a_replica_of_postgresql_rejoins_after_a_power_loss_during_its_handshake
     assert result.valid is True, result.findings
     log = (result.folder / "nodes/n2/node.log").read_text()
     assert "could not connect to the primary server" in log
+
+
+@pytest.mark.long("systems", gate=["etcd", "redis"])
+@pytest.mark.parametrize("system", SYSTEMS)
+def test_a_system_keeps_its_data_on_its_disks(tmp_path, system, require):
+    """Its searches rely on this test, and make no disk control of their own."""
+    require("namespaces", "makes the network of the nodes")
+    require("fuse", "mounts their disks")
+    if load_system(system).version[0] != sys.executable:
+        require(system.partition("-")[0], "is tested")
+    control = control_of(checked_scenario("queue" if system == "rabbitmq" else "set", system))
+
+    result = reprise.run(scenario=dump_scenario(control), store=tmp_path)
+
+    assert result.data["checkers"]["disk control"]["valid"] is True, result.findings

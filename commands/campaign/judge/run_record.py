@@ -170,7 +170,7 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def needs_disk_control(self) -> bool:
         """Whether its pass, or that of its crash states, holds only if the data is on the disks."""
-        return self.outcome == "passed" and (NEEDS_CONTROL in self.facts or self.kind == RECORDING)
+        return self.outcome == "passed" and NEEDS_CONTROL in self.facts
 
     @property
     def covered(self) -> tuple[str, ...]:

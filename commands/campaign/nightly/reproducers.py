@@ -32,7 +32,7 @@ from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.runner import Order, Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare
-from commands.campaign.systems.disk_control import control_of, controlled_workloads
+from commands.campaign.systems.disk_control import control_of
 from harness.checkers.signature import Cause
 from harness.code_version import release
 from harness.errors import HarnessError, RunFailed, UserMistake
@@ -196,7 +196,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
 
     def _is_on_disks(self, reproducer: RunFolder, scenario: Scenario, passed: RunRecord) -> bool:
         """Return whether the disk control passes, if a run of `scenario` needs one."""
-        if not (passed.needs_disk_control and controlled_workloads(scenario.workload)):
+        if not passed.needs_disk_control:
             return True
         return self._run_once(reproducer, Attempt(1, control_of(scenario))).outcome == "passed"
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
-from cluster.systems.catalogue import SHIPPED
+from cluster.systems.catalogue import is_known_program
 from commands.campaign.seeds.seed_plan import in_turns, turn_of
 from harness.checkers.checker import Valid
 from harness.checkers.finding import Finding
@@ -23,8 +23,6 @@ from harness.history.joint import JOINABLE, workload_of
 from harness.run_result import RunResult
 from harness.scenario import workloads_in
 
-_ANY_PROGRAM: Final = ("maelstrom",)
-"""Shipped systems whose program is the user's. The clients of all others keep workloads apart."""
 _MISSING: Final = frozenset({"lost", "stale"})
 """The anomalies of a workload that misses its own values."""
 
@@ -48,7 +46,7 @@ class WorkloadTurns:
         """By the number of a seed: a part of the joint run whose trial has just failed."""
         self.suspects: set[str] = set()
         """The workloads that were invalid in a trial. No search passes unless they pass alone."""
-        is_known = system not in _ANY_PROGRAM and any(system == one.name for one in SHIPPED)
+        is_known = is_known_program(system)  # its client keeps the workloads apart
         self.untried = "" if is_known else next((one for one in workloads if "+" in one), "")
         """The joint run that needs a trial before any seed may have it."""
 

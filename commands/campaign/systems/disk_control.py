@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.systems.catalogue import is_known_program
 from commands.campaign.systems.joint_scenarios import with_workloads
 from commands.campaign.systems.lives.second_life import MAINTAIN, Maintenance
 from commands.campaign.systems.resolved_run import ResolvedRun
@@ -45,6 +46,15 @@ _MOSTLY_ENQUEUES: Final = 90
 def controlled_workloads(workload: str) -> list[str]:
     """Return the parts of a joint `workload` for which there is a control."""
     return [name for name in workloads_in(workload) if name not in _WITHOUT_READS]
+
+
+def has_control(scenario: Scenario) -> bool:
+    """Return whether a pass of `scenario` can need one.
+
+    Reprise itself tells a built-in database where to keep its data, and its tests make the control
+    of each. The largest would spend half of a short search on two more starts.
+    """
+    return bool(controlled_workloads(scenario.workload)) and not is_known_program(scenario.system)
 
 
 def control_of(scenario: Scenario) -> Scenario:
@@ -105,8 +115,7 @@ def control_test(
 
 def needs_control(results: RunResult) -> bool:
     """Return whether a run has passed through faults that reach only its disks."""
-    has_control = bool(controlled_workloads(results.workload))
-    return results.valid is True and NEEDS_CONTROL in results.facts and has_control
+    return results.valid is True and NEEDS_CONTROL in results.facts
 
 
 def with_control(results: RunResult, control: RunResult) -> RunResult:

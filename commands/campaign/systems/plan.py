@@ -22,7 +22,7 @@ from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Tape
 from commands.campaign.run.images import IMAGE_OPTIONS
 from commands.campaign.run.shared_plan import WARM_UP_NS, Planned, make_test
-from commands.campaign.systems.disk_control import control_test
+from commands.campaign.systems.disk_control import control_test, has_control
 from commands.campaign.systems.faults import awaits_work, system_faults
 from commands.campaign.systems.joint_scenarios import PROMISE, with_workloads
 from commands.campaign.systems.options import BURST, OF_RUNS
@@ -62,6 +62,7 @@ from harness.scenario import (
     Scenario,
     workloads_in,
 )
+from nemesis.episodes.life import LIFE
 from nemesis.episodes.schedule import EPISODES
 from nemesis.episodes.steps import EPISODE
 from nemesis.first_answers import AnswerWatch
@@ -286,13 +287,14 @@ def _end_load(
 def _checkers(run: ResolvedRun, load: _Load, limits: RecoveryLimits) -> tuple[Checker, ...]:
     """Return the checkers of `load`, and those that the system and the kind of run add."""
     scenario, system = run.scenario, run.system
+    is_recorded = scenario.kind == LIFE or scenario.drawn.states is not None
     return (
         *excusing_exits(with_port_advice(load.workload.checkers, system), system, scenario.nodes),
         *replication_checkers(
             run, limits.rejoin_ns, load.promises, is_compared=bool(load.replicas)
         ),
         *([FirstAnswers(system.timeout_s, port_advice(system))] if _awaits_answers(run) else []),
-        UnusedDisks(),
+        UnusedDisks(has_control=has_control(scenario), is_recorded=is_recorded),
         *([LateJobs()] if containers_of(system) else []),
         *([SharedData()] if scenario.kind == TRIAL else []),
     )

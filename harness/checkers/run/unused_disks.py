@@ -38,6 +38,10 @@ class UnusedDisks:
     name = "disks"
     traits = Traits(promise="none", time_may_settle=False)
 
+    def __init__(self, *, has_control: bool = True, is_recorded: bool = False) -> None:
+        """The crash states of a run that `is_recorded` rest on the disks, whatever its faults."""
+        self._has_control, self._is_recorded = has_control, is_recorded
+
     def check(self, run: Run) -> Verdict:
         losses = Counter(
             path for event in run.trace if isinstance(event, WorkLost) for path, _, _ in event.files
@@ -51,7 +55,8 @@ class UnusedDisks:
             state[FILES] for groups in run.final_state.values() for state in groups.values()
         )
         if losses or not lost_power or any(has_files):
-            if any(map(_reaches_only_disks, run.trace)):
+            rests_on_disks = self._is_recorded or any(map(_reaches_only_disks, run.trace))
+            if rests_on_disks and self._has_control:
                 facts[NEEDS_CONTROL] = 1
             return Verdict(valid=True, facts=facts)
         what = (
