@@ -40,7 +40,8 @@ _SCHEDULERS = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
 """Several schedulers wait for each other actively: on a busy machine a start takes a minute."""
 
 _SETTINGS = """
-listeners.tcp.default = {port}
+listeners.tcp.default = {address}:{port}
+distribution.listener.interface = {address}
 loopback_users = none
 log.console = true
 log.console.level = info
@@ -76,7 +77,7 @@ class RabbitMQ(Shipped):
             f"cluster_formation.classic_config.nodes.{one.number} = rabbit@{one.name}"
             for one in node.nodes
         ]
-        settings = _SETTINGS.format(port=node.port, **self.options)
+        settings = _SETTINGS.format(address=node.address, port=node.port, **self.options)
         node.write("rabbitmq.conf", "\n".join([settings, *nodes, ""]))
 
     def command(self, node: Node) -> Sequence[str]:
@@ -86,6 +87,7 @@ class RabbitMQ(Shipped):
     def environment(self, node: Node) -> Mapping[str, str]:
         return {
             "HOME": str(node.folder),
+            "ERL_EPMD_ADDRESS": node.address,
             "RABBITMQ_NODENAME": f"rabbit@{node.name}",
             "RABBITMQ_CONFIG_FILE": str(node.folder / "rabbitmq.conf"),
             "RABBITMQ_CONF_ENV_FILE": "/dev/null",

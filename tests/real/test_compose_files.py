@@ -396,7 +396,7 @@ command = ["sh", "-c", "echo no login as $1; exit 3", "--password", "DUMMY-1"]
     with pytest.raises(HarnessError, match=r"no login as \*\*\*"):
         run(file, "sim", "kill", "n1")
 
-    assert [one.name for one in leaks_in(tmp_path / "store")] == ["db.toml"]
+    assert leaks_in(tmp_path / "store") == []
 
 
 @pytest.mark.long("variants")

@@ -68,6 +68,8 @@ def _settle(path: Path, mode: int, node: Path, changes: list[str]) -> Path:
         changes.append(f"{path.relative_to(node)}: its name was {name!r}")
     needed = stat.S_IRWXU if stat.S_ISDIR(mode) else stat.S_IRUSR
     too_open = _TOO_OPEN | (stat.S_IWGRP if mode & stat.S_IWOTH else 0)
+    if stat.S_ISREG(mode) and path.stat().st_nlink > 1:  # its other name may be the user's file
+        too_open = 0
     new_mode = stat.S_IMODE(mode) & ~too_open | needed
     if new_mode != stat.S_IMODE(mode) and not stat.S_ISLNK(mode):
         path.chmod(new_mode)
