@@ -179,13 +179,13 @@ def explore_system(
         if problem := loop.wait_for(node.check(image_of(disk, end), b"")):
             raise WorldFailed(f"without any fault but a kill at the end, the node {problem.words}")
         # The disk control: on the disk from before the first write, the writes must be missing.
+        whole_output = disk.output
         unwritten = image_of(disk, CrashState(recorded.recording.start))
-        is_on_disk = not load or loop.wait_for(node.check(unwritten, disk.output)) is not None
+        is_on_disk = not load or loop.wait_for(node.check(unwritten, whole_output)) is not None
         exploring = _Exploring(CheckedStates(disk, check), recorded, bounds, load=load)
         found = exploring.explore(end_s, folder / "findings", progress)
-        if found.valid is False and (
-            refused := loop.wait_for(hosts.hosts["n1"].disk_differences())
-        ):
+        refused = loop.wait_for(hosts.hosts["n1"].disk_differences())
+        if found.valid is False and refused:
             doubt = f"{refusals_in_words({'n1': refused})}, and the findings may follow from that"
             return msgspec.structs.replace(found, valid="unknown", unknown=[doubt, *found.unknown])
         if is_on_disk or found.valid is False:
