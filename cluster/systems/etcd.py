@@ -230,7 +230,8 @@ class Client:
         self._watcher = _Watcher(node)
         self._reads = {"serializable": serializable}
         self._value_bytes = value_bytes
-        always = {**_below("b"), "target": "VERSION", "result": "GREATER", "version": 0}
+        # It holds without these keys too: `lint` turns the option on after the setup.
+        always = {**_below("b"), "target": "VERSION", "result": "GREATER", "version": -1}
         self._guards = [always] * _BALLAST if slow else []
 
     async def connect(self) -> None:

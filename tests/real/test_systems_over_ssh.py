@@ -98,3 +98,37 @@ def test_a_firewall_between_hosts_is_named(tmp_path: Path, capsys: Any) -> None:
     assert f"from n1: {lab.addresses[1]}:6379 (no answer): a firewall?" in said
     assert "open TCP port 6379 between all hosts" in said
     assert lab.run(1, "ls", "/root/.reprise/runs") == ""
+
+
+INSTALL = r"""
+cd $(mktemp -d) && mkdir -p deb/DEBIAN deb/usr/share/toy && touch deb/usr/share/toy/library
+printf 'Package: toy\nVersion: 1\nArchitecture: all\nMaintainer: a\nDescription: a\n' \
+    >deb/DEBIAN/control
+dpkg-deb --build deb toy.deb && dpkg --install toy.deb
+ln -s $(command -v python3) /usr/local/bin/toy-python
+"""
+
+
+@pytest.mark.long("variants")
+def test_what_install_adds_to_a_host_is_gone_after_the_run(
+    tmp_path: Path, monkeypatch: Any
+) -> None:
+    """It adds a package, and a program that belongs to none."""
+    lab = ssh_lab.lab()
+    reach = lab.reach()
+    monkeypatch.setenv("REPRISE_HOSTS", reach.hosts[0])
+    monkeypatch.setenv("REPRISE_SSH_KEY", reach.key)
+    monkeypatch.setenv("REPRISE_KNOWN_HOSTS", reach.known_hosts)
+    (tmp_path / "store.py").write_text(STORE)
+    command = '["toy-python", "{here}/store.py", "{address}", "{data}"]'
+    setup = '[["test", "-e", "/usr/share/toy/library"]]'
+    keys = f"command = {command}\nsetup = {setup}\ninstall = '''{INSTALL}'''"
+    (file := tmp_path / "store.toml").write_text(f'[system]\nprotocol = "redis"\n{keys}\n')
+
+    result = reprise.run(
+        "set", system=str(file), world="ssh", store=tmp_path, time_limit_s=1.0, nemesis=["none"]
+    )
+
+    assert result.valid is True, result.findings
+    assert "toy" not in lab.run(0, "ls", "/usr/local/bin", "/usr/share").split()
+    assert "toy-python" not in lab.run(0, "ls", "/usr/local/bin")
