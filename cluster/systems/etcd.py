@@ -71,8 +71,12 @@ class Etcd(Shipped):
     # A member that has lost its data must be removed and added again, says
     # https://etcd.io/docs/v3.5/op-guide/runtime-configuration/.
     on_wiped_disk = "refuse"
-    # One that was replaced before starts with its first ID, which the cluster has removed.
-    wiped_disk_message = "has already been bootstrapped|has been permanently removed"
+    # One that was replaced before starts with its first ID. It learns that the cluster has removed
+    # that, or first gets a heartbeat which is meant for its later ID.
+    wiped_disk_message = (
+        "has already been bootstrapped|has been permanently removed"
+        "|Was the raft log corrupted, truncated, or lost"
+    )
     # Disk: committed writes outlast a member whose hardware fails, says
     # https://etcd.io/docs/v3.4/op-guide/failures/. Clock jumps are not named: `source` makes its
     # promise for keys without a condition on clocks, but lets leases expire by the wall clock.
