@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Final, cast
 
+from cluster.ledger import legible
+from cluster.masking.in_force import masked
+from cluster.worlds.disks.control_copies import Copies
 from cluster.worlds.run_signals import signals_of
 from cluster.worlds.world import World
-from harness.checkers.run.disk_control import KEEP_DISKS, PUT_DISKS_BACK
+from harness.checkers.run.disk_control import (
+    CHANGED_IN_FOLDERS,
+    KEEP_FILES,
+    PUT_DISKS_BACK,
+    PUT_FOLDERS_BACK,
+)
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from harness.history.writes import may_have_written
@@ -20,39 +29,43 @@ _LOAD_NS: Final = SECOND_NS // 2
 
 
 class DiskControlNemesis(IdleNemesis):
-    """Copies all disks, waits for writes, and starts the nodes again on the copies."""
+    """Copies the files of all nodes, waits for writes, and starts the nodes again on the copies."""
 
-    fs = frozenset({KEEP_DISKS, AWAIT_WRITES, PUT_DISKS_BACK})
+    fs = frozenset({KEEP_FILES, AWAIT_WRITES, PUT_DISKS_BACK, PUT_FOLDERS_BACK})
 
     def __init__(self) -> None:
-        self.watchers = (self._see,)
-        self._has_written = False
-
-    def _see(self, event: Operation) -> None:
-        self._has_written |= may_have_written(event)
+        self.history: list[Operation] = []
+        """That of the run so far."""
+        self.watchers = (self.history.append,)
+        self._changed: dict[str, list[str]] = {}
+        """Node -> the files that the load has changed in its folder."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """See `Nemesis`."""
-        if operation.f == KEEP_DISKS:
-            await _keep_disks(world)
+        if operation.f == KEEP_FILES:
+            await at_once(world, world.pause, world.nodes)
+            await cast("Any", world).use_control_copies(lambda _, copies: copies.keep())
+            await at_once(world, world.resume, world.nodes)
         elif operation.f == PUT_DISKS_BACK:
-            await _put_disks_back(world)
-        elif await until(world, lambda: self._has_written):
+            await _restart_after(world, self._put_disk_back)
+            names = {masked(legible(name)) for names in self._changed.values() for name in names}
+            return operation.completed("info", {CHANGED_IN_FOLDERS: sorted(names)})
+        elif operation.f == PUT_FOLDERS_BACK:
+            await _restart_after(world, self._put_folder_back)
+        elif await until(world, lambda: any(map(may_have_written, self.history))):
             await world.sleep(_LOAD_NS)
         return operation.completed("info")
 
+    def _put_disk_back(self, node: str, copies: Copies) -> None:
+        self._changed[node] = copies.put_disk_back()
 
-async def _keep_disks(world: World) -> None:
-    await at_once(world, world.pause, world.nodes)
-    try:
-        await cast("Any", world).keep_disks()
-    finally:
-        await at_once(world, world.resume, world.nodes)
+    def _put_folder_back(self, node: str, copies: Copies) -> None:
+        copies.put_folder_back(self._changed[node])
 
 
-async def _put_disks_back(world: World) -> None:
+async def _restart_after(world: World, change_files: Callable[[str, Copies], None]) -> None:
     await at_once(world, world.kill, world.nodes)
-    await cast("Any", world).put_disks_back()
+    await cast("Any", world).use_control_copies(change_files)
     # As after a restore, clients connect anew, and wait for none of their earlier writes.
     signals = signals_of(world)
     signals.restores += 1

@@ -26,9 +26,9 @@ POWER_LOSS = {"f": "power-loss", "targets": ["n1"], "value": {"duration_ns": 10_
 SHORT = {"system": STORE, "world": "sim", "nodes": 1, "time_limit_s": 0.8, "concurrency": 2}
 
 
-def run(workload, store, outside="", fault=POWER_LOSS, **settings):
+def run(workload, store, outside="", fault=POWER_LOSS, habit="", **settings):
     faults = [{**fault, "when": {"kind": "at", "time_s": 0.4}}]
-    options = {"outside": outside}
+    options = {"outside": outside, "habit": habit}
     return reprise.run(workload, store=store, faults=faults, options=options, **SHORT | settings)
 
 
@@ -54,6 +54,18 @@ def test_one_workload_with_its_records_elsewhere_is_enough(world, tmp_path):
 
     assert result.valid == "unknown"
     assert "answered counter/read with" in result.findings[0]["what"]
+
+
+@pytest.mark.long("variants", gate=["set-sim"])
+@pytest.mark.parametrize("world", ["local", "sim"])
+@pytest.mark.parametrize("workload", ["set", "jobs"])
+def test_an_index_on_the_disk_is_not_enough(workload, world, tmp_path):
+    """The records go with their index, but a file that no start needs may lie beside the disk."""
+    indexed = run(workload, tmp_path, WRITES[workload], habit="index", world=world)
+    logging = run(workload, tmp_path, habit="requests", world=world)
+
+    assert (indexed.valid, logging.valid) == ("unknown", True)
+    assert "it was gone when only log in the nodes' folders" in indexed.findings[0]["what"]
 
 
 def test_a_run_that_touches_no_disk_needs_no_control(tmp_path):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from math import inf
@@ -23,6 +23,7 @@ from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
 from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.damage import DamageImpossible, require_stopped
+from cluster.worlds.disks.control_copies import Copies
 from cluster.worlds.disks.data_directories import DataDirectories
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.message_points import Message, MessageWatch
@@ -194,13 +195,14 @@ class HostFaults(NodeProcesses):
         action = WIPED_DISK if demand else "disk-wipe"
         self._note_damage(node, action, demand, self.system.wiped_disk_message)
 
-    async def keep_disks(self) -> None:
-        """Copy the disks of all nodes, which must be paused."""
-        await asyncio.gather(*(slot.host.keep_disk() for slot in self._slots.values()))
-
-    async def put_disks_back(self) -> None:
-        """Give all nodes, which must be stopped, the disks that `keep_disks` has copied."""
-        await asyncio.gather(*(slot.host.put_disk_back() for slot in self._slots.values()))
+    async def use_control_copies(self, work: Callable[[str, Copies], None]) -> None:
+        """Call `work` with each node and its copies, all at once."""
+        await asyncio.gather(
+            *(
+                asyncio.to_thread(work, node, slot.host.control_copies())
+                for node, slot in self._slots.items()
+            )
+        )
 
     async def _empty_disk(self, node: str) -> None:
         with suppress(DamageImpossible):  # it has no files

@@ -8,6 +8,7 @@ from typing import Any, Protocol, runtime_checkable
 
 from cluster.node_names import OWN
 from cluster.worlds.assertion_writes import Write
+from cluster.worlds.disks.control_copies import Copies
 from cluster.worlds.disks.mounted.messages import LostWork
 from cluster.worlds.disks.mounted.power_disk import PowerDisk
 from cluster.worlds.linux.process_tree import ProcessFacts
@@ -112,11 +113,8 @@ class SystemHost(Protocol):
     async def settle(self) -> None:
         """Fsync every file and directory once."""
 
-    async def keep_disk(self) -> None:
-        """Copy the files of the disk. The program must be paused or stopped."""
-
-    async def put_disk_back(self) -> None:
-        """Replace the files of the disk by that copy. The program must be stopped."""
+    def control_copies(self) -> Copies:
+        """Return the copies of its files that the disk control goes back to."""
 
     async def begin_first_start(self) -> None:
         """Note from now on who writes to the disk, and when."""

@@ -16,13 +16,25 @@ from commands.campaign.systems.lives.second_life import MAINTAIN, Maintenance
 from commands.campaign.systems.resolved_run import ResolvedRun
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.disk_control import (
-    KEEP_DISKS,
+    KEEP_FILES,
     PUT_DISKS_BACK,
+    PUT_FOLDERS_BACK,
     STARTS_EMPTY,
     DiskControl,
+    changed_in_folders,
 )
 from harness.checkers.run.unused_disks import NEEDS_CONTROL
-from harness.generator import SECOND_NS, beside, clients, nemesis, phases, sleep, stagger
+from harness.generator import (
+    SECOND_NS,
+    Generator,
+    Generatorish,
+    beside,
+    clients,
+    nemesis,
+    phases,
+    sleep,
+    stagger,
+)
 from harness.run_result import RunResult
 from harness.runner.client import Nemesis
 from harness.runner.test import Test, Workload
@@ -32,6 +44,7 @@ from nemesis.disk_control import AWAIT_WRITES, DiskControlNemesis
 from nemesis.package import Composed
 from nemesis.ready import ReadyNemesis
 from workloads.antithesis import TEST_COMMANDS
+from workloads.ending import when_due
 from workloads.exact import EXACT
 
 _WITHOUT_READS: Final = ("lock", TEST_COMMANDS)
@@ -39,6 +52,8 @@ _WITHOUT_READS: Final = ("lock", TEST_COMMANDS)
 _RATE_HZ, _SIMULATED_RATE_HZ = 300.0, 100.0
 _BACKGROUND_HZ: Final = 20.0
 """The rate of a workload whose work may be done in the background: the control waits for it."""
+_REPLAY_S: Final = 2.0
+"""How much of `System.settle_s` a node gets to replay its own log, as after a crash state."""
 _MOSTLY_ENQUEUES: Final = 90
 """The control needs elements that are still in the queue."""
 
@@ -85,30 +100,47 @@ def control_test(
     usual: Test, workload: Workload, run: ResolvedRun, timeouts: ClientTimeouts
 ) -> Test:
     """Return the test of the control, in place of the `usual` one of its scenario."""
-    system, names = run.system, workloads_in(run.scenario.workload)
+    system = run.system
     load = clients(stagger(round(SECOND_NS / run.scenario.rate), workload.generator))
     # A snapshot may go to another place than the log.
     maintenance = [{"f": MAINTAIN, "value": {"name": name}} for name in system.maintenance]
     # A node that serves stale reads may not have replayed its log yet.
-    settle_s = system.settle_s if {*names} <= {*STARTS_EMPTY} else 0
+    settle_ns = round(min(system.settle_s, _REPLAY_S) * SECOND_NS)
+    failover_ns = round(system.failover_timeout_s * SECOND_NS)
+    control, checker = DiskControlNemesis(), DiskControl(run.scenario.workload)
+
+    def start_and_read(step: str) -> Generator:
+        start = [{"f": step}, {"f": CATCH_UP}, sleep(settle_ns)]
+        return phases(nemesis(start), clients(workload.epilogue))
+
+    def read_again_later() -> Generatorish:
+        if checker.is_data_back(control.history):
+            return None
+        return phases(nemesis(sleep(failover_ns)), clients(workload.epilogue))
+
+    def without_folders() -> Generatorish:
+        if not changed_in_folders(control.history):
+            return None
+        return phases(start_and_read(PUT_FOLDERS_BACK), when_due(read_again_later))
+
     generator = phases(
-        nemesis({"f": KEEP_DISKS}),
+        nemesis({"f": KEEP_FILES}),
         beside(nemesis([{"f": AWAIT_WRITES}, sleep(0)]), load),
         nemesis([*maintenance, {"f": CATCH_UP}]),
         clients(workload.final_generator),
-        nemesis([{"f": PUT_DISKS_BACK}, {"f": CATCH_UP}, sleep(round(settle_s * SECOND_NS))]),
-        clients(workload.epilogue),
+        start_and_read(PUT_DISKS_BACK),
+        when_due(without_folders),
     )
     nemeses: list[Nemesis] = [
-        DiskControlNemesis(),
-        Maintenance(round(system.failover_timeout_s * SECOND_NS)),
+        control,
+        Maintenance(failover_ns),
         ReadyNemesis(lambda is_lost: timeouts.end_load(hopeless=is_lost)),
     ]
     return replace(
         usual,
         generator=generator,
         nemesis=Composed(nemeses),
-        checkers=(DiskControl(run.scenario.workload),),
+        checkers=(checker,),
         stimuli={},
     )
 

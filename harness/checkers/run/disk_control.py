@@ -3,26 +3,32 @@
 A power loss, a disk fault or a restore reaches only the ``data`` folders. A store that keeps its
 records elsewhere survives them all, even if it never syncs. So one short run writes, kills all
 nodes, puts their disks back as they were before the first write, and reads. The data must be gone.
+
+It would be gone too if the disks had only an index of the records. So if the load has changed files
+in the nodes' folders, these are put back next, in place of the disks. The data must then be there.
 """
 
 import reprlib
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from cluster.requests import MISSING
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import obstructed, untested
 from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.unused_disks import some_files
 from harness.checkers.traits import Traits
 from harness.history.joint import plain_name, workload_of
 from harness.history.operation import NEMESIS, READ_BACK, Operation
-from harness.history.paired import other_ends
 from harness.history.values import frozen
 from harness.history.writes import may_have_written
 
-KEEP_DISKS: Final = "keep-disks"
+KEEP_FILES: Final = "keep-files"
 PUT_DISKS_BACK: Final = "put-disks-back"
+PUT_FOLDERS_BACK: Final = "put-folders-back"
 """Operations of the control's nemesis."""
+CHANGED_IN_FOLDERS: Final = "changed_in_folders"
+"""The field in which `PUT_DISKS_BACK` names the files that the load has changed there."""
 
 STARTS_EMPTY: Final = ("append", "bank", "counter", "queue", "register", "set", "watch")
 """The workloads in which every value that a read returns stems from the load."""
@@ -42,8 +48,20 @@ def not_on_disks(observation: str) -> str:
     )
 
 
+class _Reads(NamedTuple):
+    """The reads that follow one state of the files."""
+
+    behind: Mapping[str, str]
+    """The nodes that did not serve, with the reason."""
+    completions: list[Operation]
+    with_data: list[Operation]
+    """Those that show a value of a workload which `STARTS_EMPTY`."""
+    answers: dict[Any, Any]
+    """The last answer to each request of the other workloads. Nothing tells what these mean."""
+
+
 class DiskControl:
-    """Returns unknown unless the data of `workload` went with the disks."""
+    """Returns unknown unless the data of `workload` is on the disks, and needs nothing else."""
 
     name = "disk control"
     traits = Traits(promise="none", explains_unknown=True)
@@ -54,59 +72,78 @@ class DiskControl:
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
         history = run.history
-        if not any(map(may_have_written, history[: _end_of(PUT_DISKS_BACK, history)])):
+        if not any(map(may_have_written, history)):
             return self._inconclusive("no write was acknowledged")
-        if behind := history[_end_of(CATCH_UP, history)].value["behind"]:
-            node, reason = next(iter(behind.items()))
+        before, without_disks, *_ = self._reads_in(history)
+        if without_disks.behind:
+            node, reason = next(iter(without_disks.behind.items()))
             return self._inconclusive(
                 f"{node} does not start on the disk that it had before the load ({reason}), "
                 f"so it depends on files elsewhere; {_ADVICE}"
             )
-        if kept := self._kept_data(history):
+        if kept := _kept_data(before, without_disks):
             return obstructed(self.name, {}, not_on_disks(kept))
-        reads = _completions(history[_end_of(CATCH_UP, history) :])
+        reads = without_disks.completions
         if reads and not any(read.type == "ok" or read.error_code in _REFUSALS for read in reads):
             return self._inconclusive(f"no read got an answer afterwards ({reads[-1].error})")
+        if changed_in_folders(history) and not self.is_data_back(history):
+            what = (
+                "the data is not on the disks that Reprise controls: it was gone when only "
+                f"{some_files(changed_in_folders(history))} in the nodes' folders had lost the "
+                f"load; {_ADVICE}"
+            )
+            return obstructed(self.name, {}, what)
         return Verdict(valid=True)
+
+    def is_data_back(self, history: Sequence[Operation]) -> bool:
+        """Return whether a read after `PUT_FOLDERS_BACK` has shown what went with the disks."""
+        before, without_disks, without_folders = self._reads_in(history)
+        return bool(without_folders.with_data) or any(
+            without_folders.answers.get(request) == answer != without_disks.answers.get(request)
+            for request, answer in before.answers.items()
+        )
 
     def _inconclusive(self, reason: str) -> Verdict:
         what = f"the control could not show that the data is on the nodes' disks: {reason}"
         return untested(self.name, {}, what)
 
-    def _kept_data(self, history: Sequence[Operation]) -> str:
-        """Describe a read that shows data which should have gone; return ``""`` if none does."""
-        taken_back = _end_of(PUT_DISKS_BACK, history)
-        for read in _completions(history[taken_back:]):
-            if self._starts_empty(read) and read.type == "ok" and _shows_data(read):
-                return f"{read.node} answered {read.f} with {reprlib.repr(read.value)}"
-        # Nothing tells what the other answers mean, but some of them must have changed.
-        before, after = self._answers(history[:taken_back]), self._answers(history)
-        if before and all(after.get(request) == answer for request, answer in before.items()):
-            return "every read got the same answer as before"
-        return ""
+    def _reads_in(self, history: Sequence[Operation]) -> list[_Reads]:
+        """Return the reads after the load, and those after each start on other files."""
+        found: list[_Reads] = []
+        requests: dict[int, Any] = {}
+        for event in history:
+            if event.process == NEMESIS:
+                if event.f == CATCH_UP and event.value:
+                    found.append(_Reads(event.value["behind"], [], [], {}))
+            elif event.type == "invoke":
+                requests[event.process] = (event.f, frozen(event.value))
+            elif found:
+                found[-1].completions.append(event)
+                if event.type == "ok" and not self._starts_empty(event):
+                    found[-1].answers[requests[event.process]] = frozen(event.value)
+                elif event.type == "ok" and _shows_data(event):
+                    found[-1].with_data.append(event)
+        return found
 
     def _starts_empty(self, operation: Operation) -> bool:
         workload = workload_of(operation.f) or self._workload
         return operation.f == READ_BACK or workload in STARTS_EMPTY
 
-    def _answers(self, history: Sequence[Operation]) -> Mapping[Any, Any]:
-        """Return the last answer to each request among the reads that end `history`."""
-        others = other_ends(history)
-        return {
-            (answer.f, frozen(history[others[position]].value)): frozen(answer.value)
-            for position in range(_end_of(CATCH_UP, history), len(history))
-            if (answer := history[position]).type == "ok" and not self._starts_empty(answer)
-        }
+
+def changed_in_folders(history: Sequence[Operation]) -> list[str]:
+    """Return the files that the load has changed in the nodes' folders."""
+    steps = (event.value for event in history if event.f == PUT_DISKS_BACK and event.value)
+    return [name for value in steps for name in value[CHANGED_IN_FOLDERS]]
 
 
-def _end_of(step: str, history: Sequence[Operation]) -> int:
-    """Return the position of the last event of a step of the nemesis."""
-    steps = (at for at, event in enumerate(history) if (event.process, event.f) == (NEMESIS, step))
-    return max(steps)
-
-
-def _completions(events: Sequence[Operation]) -> list[Operation]:
-    return [event for event in events if event.process != NEMESIS and event.type != "invoke"]
+def _kept_data(before: _Reads, without_disks: _Reads) -> str:
+    """Describe a read that shows data which should have gone; return ``""`` if none does."""
+    if without_disks.with_data:
+        read = without_disks.with_data[0]
+        return f"{read.node} answered {read.f} with {reprlib.repr(read.value)}"
+    if before.answers and before.answers.items() <= without_disks.answers.items():
+        return "every read got the same answer as before"
+    return ""
 
 
 def _shows_data(read: Operation) -> bool:

@@ -89,7 +89,7 @@ def _out_of_reach(run: Run) -> str:
 def _reaches_only_disks(event: Event) -> bool:
     if isinstance(event, Fault):
         is_of_disk = event.action.startswith("disk-") or event.action in (OLD_DISK, WIPED_DISK)
-        return is_of_disk and event.action != "disk-heal"
+        return is_of_disk and event.action not in ("disk-heal", "disk-slow")
     return isinstance(event, Restored) or (isinstance(event, Stopped) and event.cause == "power")
 
 

@@ -1,7 +1,9 @@
-"""A store for every built-in workload: server.py ADDRESS PRIMARY FOLDER OUTSIDE METHODS.
+"""A store for every built-in workload: server.py ADDRESS PRIMARY FOLDER OUTSIDE METHODS HABIT.
 
 The primary logs each request that changes something, and replays its logs at a start. Any other
-node passes its requests on. The `METHODS` that are named have their log in `OUTSIDE`.
+node passes its requests on. The `METHODS` that are named have their log in `OUTSIDE`. With the
+habit ``index``, a start takes only as many of its records as the log in `FOLDER` has counted. With
+``requests``, a file in `OUTSIDE` lists all requests.
 """
 
 import json
@@ -91,10 +93,10 @@ def apply(now_s, method, *arguments):
     return getattr(data, method)(*arguments)
 
 
-def replayed(folder):
+def replayed(folder, most=None):
     """Apply the whole records of the log in `folder`, and return that log without its torn end."""
     log, size = Path(folder, "log").open("a+b", buffering=0), 0  # noqa: SIM115 - it stays open
-    for line in Path(folder, "log").read_bytes().splitlines(keepends=True):
+    for line in Path(folder, "log").read_bytes().splitlines(keepends=True)[:most]:
         if not line.endswith(b"\n") or b"\0" in line:
             break
         apply(*json.loads(line))
@@ -107,6 +109,9 @@ def replayed(folder):
 def answer(line):
     record = [time.time(), *json.loads(line)]
     with turn:
+        if habit == "requests":
+            with Path(outside, "requests").open("ab") as requests:
+                requests.write(line)
         if record[1] not in READS:
             log = outside_log if record[1] in methods.split(",") else own_log
             log.write(json.dumps(record).encode() + b"\n")
@@ -146,7 +151,9 @@ class Server(socketserver.ThreadingTCPServer):
         """A client may go away at any time."""
 
 
-address, primary, folder, outside, methods = sys.argv[1:]
+address, primary, folder, outside, methods, habit = sys.argv[1:]
 data, turn = Data(), Lock()
-own_log, outside_log = replayed(folder), methods and replayed(outside)
+own_log = replayed(folder)
+counted = Path(folder, "log").read_bytes().count(b"count") if habit == "index" else None
+outside_log = methods and replayed(outside, counted)
 Server((address, PORT), Connection).serve_forever()

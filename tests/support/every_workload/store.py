@@ -21,10 +21,10 @@ class Store(System):
 
     nodes, port = 2, 7000
     settle_s, recovery_timeout_s, failover_timeout_s = 0.1, 5, 1
-    options = {"outside": ""}  # noqa: RUF012 - as users write it
+    options = {"outside": "", "habit": ""}  # noqa: RUF012 - as users write it
 
     def command(self, node):
-        places = [node.data, node.folder, self.options["outside"]]
+        places = [node.data, node.folder, self.options["outside"], self.options["habit"]]
         return [sys.executable, "-S", SERVER, node.address, node.nodes[0].address, *places]
 
     def client(self, node):

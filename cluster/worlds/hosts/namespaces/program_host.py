@@ -27,7 +27,7 @@ from cluster.command_name import CALLED
 from cluster.long_waits import named_wait
 from cluster.mount_protocol import FORGETTING_S
 from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
-from cluster.worlds.disks.directory_tree import DirectoryTree
+from cluster.worlds.disks.control_copies import ControlCopies
 from cluster.worlds.disks.mounted.device import DeviceFault
 from cluster.worlds.disks.mounted.hook_callers import HOOK_VARIABLE
 from cluster.worlds.disks.mounted.messages import LostWork, Strike
@@ -99,7 +99,6 @@ class ProgramHost(ABC):
         self.data = self.folder / "data"
         self.log = folder / "node.log"
         self.disk = PowerDisk(folder / "disk", folder / "data", name_rule=name_rule, zeros=zeros)
-        self._disk_copy = DirectoryTree(folder / "data", folder / "kept" / "%control")
         self.recorded_folder: RecordedFolder | None = None
         self.files: NodeFiles | None = None
         """Those of its container, if it is a node of a compose file."""
@@ -397,13 +396,9 @@ class ProgramHost(ABC):
     async def lost_work(self) -> LostWork:
         return (await asyncio.to_thread(self.disk.status)).lost
 
-    async def keep_disk(self) -> None:
+    def control_copies(self) -> ControlCopies:
         """See `SystemHost`."""
-        await asyncio.to_thread(self._disk_copy.keep, "")
-
-    async def put_disk_back(self) -> None:
-        """See `SystemHost`."""
-        await asyncio.to_thread(self._disk_copy.restore, "")
+        return ControlCopies(self.log.parent, has_folder=self.files is None)
 
     async def settle(self) -> None:
         """Make everything durable that is on the disk now.

@@ -44,6 +44,7 @@ class SystemCommands(NodeCommands):
     NAMES = (
         *NodeCommands.NAMES,
         *("do", "run", "start", "stop_listening", "version", "write"),
+        *("keep_copies", "put_disk_back", "put_folder_back"),
         *("arm", "disk_fault", "end_first_start", "limit"),
     )
 
@@ -145,13 +146,11 @@ class SystemCommands(NodeCommands):
             "begin_first_start",
             "disk_differences",
             "disk_heal",
-            "keep_disk",
             "kill",
             "limit_disk",
             "lose_power",
             "lost_work",
             "pause",
-            "put_disk_back",
             "resume",
             "set_realtime",
             "settle",
@@ -159,6 +158,15 @@ class SystemCommands(NodeCommands):
         ):
             raise WorldFailed(f"the host has no command {what}")
         return await getattr(opened(self._host), what)(*arguments)
+
+    async def keep_copies(self) -> None:
+        await asyncio.to_thread(opened(self._host).control_copies().keep)
+
+    async def put_disk_back(self) -> list[str]:
+        return await asyncio.to_thread(opened(self._host).control_copies().put_disk_back)
+
+    async def put_folder_back(self, changed: list[str]) -> None:
+        await asyncio.to_thread(opened(self._host).control_copies().put_folder_back, changed)
 
     async def end_first_start(self, *, is_trusted: bool) -> None:
         await opened(self._host).end_first_start(is_trusted=is_trusted)

@@ -259,11 +259,8 @@ class RemoteHost:
     async def settle(self) -> None:
         await self._do("settle")
 
-    async def keep_disk(self) -> None:
-        await self._do("keep_disk")
-
-    async def put_disk_back(self) -> None:
-        await self._do("put_disk_back")
+    def control_copies(self) -> RemoteCopies:
+        return RemoteCopies(self.agent)
 
     async def begin_first_start(self) -> None:
         await self._do("begin_first_start")
@@ -342,6 +339,22 @@ class RemoteHost:
         self._exit_code = end.exit_code
         self._gone.set()
         ended(end.exit_code, round(self.loop.time() * 1e9))
+
+
+class RemoteCopies:
+    """Implements `cluster.worlds.disks.control_copies.Copies` on a host."""
+
+    def __init__(self, agent: AgentClient) -> None:
+        self._agent = agent
+
+    def keep(self) -> None:
+        self._agent.call("system_keep_copies")
+
+    def put_disk_back(self) -> list[str]:
+        return [*self._agent.call("system_put_disk_back")]
+
+    def put_folder_back(self, changed: Sequence[str]) -> None:
+        self._agent.call("system_put_folder_back", changed=[*changed])
 
 
 class RemoteNetwork:
