@@ -91,7 +91,7 @@ EDGES = {
     "cluster/worlds/disks/mounted/protocol.py": "encodes the names of real files",
     "cluster/worlds/disks/mounted/kept_files.py": "real files",
     "cluster/worlds/disks/extended_attributes.py": "real files",
-    "cluster/worlds/linux/sync_counter.py": "counts the calls of real processes",
+    "cluster/worlds/linux/call_counter.py": "counts the calls of real processes",
     "cluster/worlds/linux/held_calls.py": "filters the calls of a real process",
     "cluster/worlds/disks/mounted/control.py": "a socket and a thread beside FUSE's loop",
     "cluster/worlds/disks/mounted/crash_gate.py": (

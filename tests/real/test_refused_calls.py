@@ -104,6 +104,26 @@ def test_in_docker_a_loss_after_syncfs_is_unknown(tmp_path, require, sync: str, 
     assert ("syncfs" in str(results["evidence"])) is (valid == "unknown")
 
 
+@pytest.mark.long("variants")
+@pytest.mark.parametrize(
+    ("call", "valid"),
+    [
+        (COLLAPSE, "unknown"),
+        ("libc.ioctl(log, ctypes.c_ulong(0xC020660B), bytes(32))", "unknown"),
+        ("libc.pwritev2(log, bytes(16), 1, long(0), 8)", "unknown"),
+        ("libc.fallocate(log, 1, long(0), long(4096))", False),
+    ],
+    ids=["collapse", "fiemap", "nowait", "reserve"],
+)
+def test_in_docker_a_loss_after_a_refused_call_is_unknown(tmp_path, require, call, valid) -> None:
+    """Linux refuses the first three without asking the disk, and the disk carries out the last."""
+    require("docker", "runs the node")
+    results = json.loads(run(tmp_path, "docker", sync=call).stdout)
+
+    assert results["valid"] == valid
+    assert ("did not carry out" in str(results["evidence"])) is (valid == "unknown")
+
+
 @pytest.mark.parametrize("world", ["local", "sim"])
 @pytest.mark.parametrize(("sync", "valid"), [("pass", "unknown"), ("os.fsync(log)", True)])
 def test_only_a_failure_is_unknown_after_a_refused_call(

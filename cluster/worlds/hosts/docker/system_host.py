@@ -20,15 +20,23 @@ from cluster.worlds.hosts.docker.system_program import ContainerProgram
 from cluster.worlds.hosts.docker.waits import DAEMON_S, waiting_for_docker
 from cluster.worlds.hosts.namespaces.process import RunningProgram
 from cluster.worlds.hosts.namespaces.program_host import ProgramHost
+from cluster.worlds.linux.call_counter import CallCounter, can_count
 from cluster.worlds.linux.limits import GroupLimits, group_of
 from cluster.worlds.linux.repair_journal import ChangeLog
-from cluster.worlds.linux.sync_counter import SyncCounter, can_count
 from cluster.worlds.world import Limits
 
 if TYPE_CHECKING:
     from docker import DockerClient
     from docker.models.containers import Container
     from docker.types import Mount
+
+_REFUSED_BY_LINUX = {
+    "FALLOC_FL_COLLAPSE_RANGE": {"fallocate": "mode & 0x08"},
+    "FALLOC_FL_INSERT_RANGE": {"fallocate": "mode & 0x20"},
+    "ioctl FS_IOC_FIEMAP": {"ioctl": "cmd == 0xC020660B"},
+    "RWF_NOWAIT": {"preadv2": "flags & 0x8", "pwritev2": "flags & 0x8"},
+}
+"""These calls never reach a mounted disk. A tracepoint does not tell which file they were for."""
 
 _SHARED_MEMORY = "1g"
 
@@ -55,12 +63,18 @@ class ContainerHost(ProgramHost):
         super().__init__(name, address, **disk)
         self._place, self._changes = place, changes
         self._group: GroupLimits | None = None
-        self._syncs = SyncCounter()
+        self._syncs = CallCounter({"sync": "", "syncfs": ""})
         """Docker starts its programs, so their `sync` and `syncfs` store nothing on its disk."""
+        self._refusals = {name: CallCounter(calls) for name, calls in _REFUSED_BY_LINUX.items()}
 
     def close(self) -> None:
         super().close()
-        self._syncs.close()
+        for counter in (self._syncs, *self._refusals.values()):
+            counter.close()
+
+    async def disk_differences(self) -> list[str]:
+        refused = [name for name, counter in self._refusals.items() if counter.calls]
+        return [*await super().disk_differences(), *refused]
 
     def _missed_syncs(self) -> str:
         if not can_count():
@@ -125,7 +139,9 @@ class ContainerHost(ProgramHost):
 
     def _start(self, container: Container, *, is_kept: bool = False) -> ContainerProgram:
         program = ContainerProgram(container, self.log, is_kept=is_kept)
-        self._syncs.watch(program.members())
+        members = program.members()
+        for counter in (self._syncs, *self._refusals.values()):
+            counter.watch(members)
         self._group = None
         self._limit_group(program, self._limits)
         return program

@@ -1,4 +1,4 @@
-"""Counts the calls of `sync` and `syncfs` in processes that somebody else has started.
+"""Counts certain system calls in processes that somebody else has started.
 
 No seccomp filter can be given to these afterwards. So root counts at the kernel's tracepoints.
 """
@@ -6,9 +6,10 @@ No seccomp filter can be given to these afterwards. So root counts at the kernel
 from __future__ import annotations
 
 import ctypes
+import fcntl
 import os
 import struct
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, suppress
 from functools import cache
 
@@ -17,14 +18,19 @@ from cluster.worlds.linux import entering
 _PERF_EVENT_OPEN = {"x86_64": 298, "aarch64": 241}
 _FSOPEN, _FSCONFIG, _FSMOUNT, _CREATE, _CLOSE_ON_EXEC = 430, 431, 432, 6, 1
 _TRACEPOINT, _INHERIT, _EVENT_CLOSE_ON_EXEC = 2, 2, 8
+_SET_FILTER = 0x40082406
 _EVENT = struct.Struct("IIQ24xQ16x")
 """Of a ``perf_event_attr``: type, size, which tracepoint, and flags."""
 
 
-class SyncCounter:
-    """Counts in the threads that it is given, and in all that they start."""
+class CallCounter:
+    """Counts in the threads that it is given, and in all that they start.
 
-    def __init__(self) -> None:
+    `conditions` has the name of each call, with a filter of the kernel's tracing or "".
+    """
+
+    def __init__(self, conditions: Mapping[str, str]) -> None:
+        self._conditions = conditions
         self._events: list[int] = []
         self._of_ended = 0
 
@@ -34,7 +40,14 @@ class SyncCounter:
         for process in processes:
             with suppress(OSError):  # it has ended
                 for thread in map(int, os.listdir(f"/proc/{process}/task")):  # noqa: PTH208
-                    self._events += (_open_event(point, thread) for point in _tracepoints())
+                    self._watch_thread(thread)
+
+    def _watch_thread(self, thread: int) -> None:
+        for call, condition in self._conditions.items():
+            if (point := _tracepoint(call)) is not None:
+                self._events.append(event := _open_event(point, thread))
+                if condition:
+                    fcntl.ioctl(event, _SET_FILTER, f"{condition}\0".encode())
 
     @property
     def calls(self) -> int:
@@ -51,25 +64,23 @@ class SyncCounter:
 
 def can_count() -> bool:
     """Return whether this kernel has the tracepoints, and this user may use them."""
-    return bool(_tracepoints())
+    return _tracepoint("sync") is not None
 
 
 @cache
-def _tracepoints() -> list[int]:
-    """Return their numbers, from a tracefs that is mounted nowhere."""
+def _tracepoint(call: str) -> int | None:
+    """Return its number, from a tracefs that is mounted nowhere."""
     with suppress(OSError), ExitStack() as closing:
         closing.callback(os.close, context := _call(_FSOPEN, b"tracefs", _CLOSE_ON_EXEC))
         _call(_FSCONFIG, context, _CREATE, 0, 0, 0)
         closing.callback(os.close, root := _call(_FSMOUNT, context, _CLOSE_ON_EXEC, 0))
-        points = []
-        for name in ("sync", "syncfs"):
-            file = os.open(f"events/syscalls/sys_enter_{name}/id", os.O_RDONLY, dir_fd=root)
-            closing.callback(os.close, file)
-            points.append(int(os.read(file, 32)))
-            # This stays open, because closing the last event of a tracepoint takes long.
-            _open_event(points[-1], 0)
-        return points
-    return []
+        file = os.open(f"events/syscalls/sys_enter_{call}/id", os.O_RDONLY, dir_fd=root)
+        closing.callback(os.close, file)
+        point = int(os.read(file, 32))
+        # This stays open, because closing the last event of a tracepoint takes long.
+        _open_event(point, 0)
+        return point
+    return None
 
 
 def _open_event(point: int, thread: int) -> int:
