@@ -30,11 +30,17 @@ _SOURCES: Final = (
 """In these files a word without quotes is the name of a variable."""
 
 _HINT: Final = "pass|pw|secret|token|key|auth|licen[sc]e"
-_NAME: Final = rf"(?<![\w.-])(?P<name>[\w.-]{{0,60}}?(?:{_HINT})\w{{0,6}})"
+_HINTS: Final = re.compile(_HINT.encode())
+_NAME_START_MAX: Final = 60
+_NAME_PART: Final = re.compile(r"^[\w.-]*")
+_NAME: Final = rf"(?<![\w.-])(?P<name>[\w.-]{{0,{_NAME_START_MAX}}}?(?:{_HINT})\w{{0,6}})"
 _VALUE: Final = r"""(?:"(?P<double>[^"\n]+)"|'(?P<single>[^'\n]+)'|(?P<bare>[^\s"'<;,&`\\]+))"""
 _BETWEEN: Final = r"""["']?\]?(?:: ?&?\w+)?[ \t]*(?::?=>?|:)[ \t]*|>|["'], *(?=["'])|[ \t]+"""
 """An assignment, perhaps with a type; the end of a tag; a comma in a command; a blank."""
 _ASSIGNMENT: Final = re.compile(f"{_NAME}(?:{_BETWEEN}){_VALUE}", re.IGNORECASE)
+_IN_A_COMMAND: Final = re.compile("@| -[ap]")
+_REACH: Final = 1000
+"""So many characters before and after a place count as its line."""
 _SURELY_A_PASSWORD: Final = re.compile(
     r"(?:pass(?:word|wd|phrase)|requirepass|masterauth|secret)\d*$", re.IGNORECASE
 )
@@ -57,17 +63,25 @@ def passwords_written_in(texts: Mapping[str, str]) -> list[str]:
     it would hide nothing, and would break the program.
     """
     places = {file: _places(text, file) for file, text in texts.items()}
+    starts = {file: {place.start for place in places[file]} for file in texts}
 
     def is_only_a_password(word: str) -> bool:
-        starts = {file: [place.start for place in places[file]] for file in texts}
         other_use = re.compile(rf"""(?<!["':]){re.escape(word)}|{re.escape(word)}(?!["'@])""")
         return not any(word in file for file in texts) and all(
-            use.start() in starts[file] for file in texts for use in other_use.finditer(texts[file])
+            use.start() in starts[file]
+            for file in texts
+            if word in texts[file]
+            for use in other_use.finditer(texts[file])
         )
 
     words = sorted({place.password for found in places.values() for place in found})
     words = [word for word in words if not _is_plain(word) or is_only_a_password(word)]
     return sorted({*words, *map(unquote, words)})
+
+
+def count_passwords(text: str, file: str) -> int:
+    """Return at how many places the `text` of a `file` may have a password."""
+    return len(_places(text, file))
 
 
 def with_stand_ins(text: str, file: str, known: Iterable[str] | None = None) -> str:
@@ -101,17 +115,34 @@ def _places(text: str, file: str) -> list[_Found]:
     return [place for place in found if _is_literal(place.password)]
 
 
-def _assigned(text: str, suffix: str) -> Iterator[_Found]:
+def _assignments(text: str) -> Iterator[re.Match[str]]:
+    """Try the pattern only at names with a hint, since it is too slow for all of a long text."""
+    lower = text.encode("ascii", errors="replace").lower()  # one byte for each character
     position = 0
-    while match := _ASSIGNMENT.search(text, position):
-        position = match.end("name")  # the value may be the next name, as in `password: secret = x`
+    while hint := _HINTS.search(lower, position):
+        before = text[max(0, hint.start() - _NAME_START_MAX) : hint.start()]
+        start = hint.start() - len(_NAME_PART.findall(before[::-1])[0])
+        position = hint.start() + 1
+        if match := _ASSIGNMENT.match(text, start):
+            # The value may be the next name, as in `password: secret = x`.
+            position = max(position, match.end("name"))
+            yield match
+
+
+def _line_start(text: str, place: int) -> int:
+    earliest = max(0, place - _REACH)
+    return max(earliest, text.rfind("\n", earliest, place) + 1)
+
+
+def _assigned(text: str, suffix: str) -> Iterator[_Found]:
+    for match in _assignments(text):
         group = next(name for name in ("double", "single", "bare") if match[name])
         name, value = match["name"], match[group]
-        if text[position : match.start(group)].strip("\"' \t,"):
+        if text[match.end("name") : match.start(group)].strip("\"' \t,"):
             is_number = value.isdigit() and suffix in (".json", ".toml")
             is_assigned = group != "bare" or not (suffix in _SOURCES or is_number)
         else:
-            before = text[text.rfind("\n", 0, match.start()) + 1 : match.start()]
+            before = text[_line_start(text, match.start()) : match.start()]
             is_assigned = suffix in CONFIGURATIONS and not before.strip()
         if _is_key(value) or ((is_assigned or name.startswith("--")) and _is_password(name, value)):
             yield _Found(match.start(group), value)
@@ -119,11 +150,17 @@ def _assigned(text: str, suffix: str) -> Iterator[_Found]:
 
 def _in_commands(text: str) -> Iterator[_Found]:
     """Yield the passwords in URLs, and after the options of client programs."""
-    for line in re.finditer(r"^.{0,1000}(?:@| -[ap]).{0,1000}$", text, re.MULTILINE):
-        for password in passwords_of({}, [line[0]]):
-            for place in re.finditer(rf"(?::(?={re.escape(password)}@)| -p| -a )['\"]?", line[0]):
-                if line[0].startswith(password, place.end()):
-                    yield _Found(line.start() + place.end(), password)
+    position = 0
+    while sign := _IN_A_COMMAND.search(text, position):
+        start = _line_start(text, sign.start())
+        rest, line_end, _ = text[sign.start() : sign.start() + 2 * _REACH].partition("\n")
+        line = text[start : sign.start()] + rest
+        # The pieces of a long line overlap, so that one of them has all of a password.
+        position = sign.start() + (len(rest) if line_end else _REACH)
+        for password in passwords_of({}, [line]):
+            for place in re.finditer(rf"(?::(?={re.escape(password)}@)| -p| -a )['\"]?", line):
+                if line.startswith(password, place.end()):
+                    yield _Found(start + place.end(), password)
 
 
 def _is_password(name: str, value: str) -> bool:

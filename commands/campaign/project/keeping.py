@@ -8,7 +8,6 @@ import sys
 import tempfile
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Final
 
 import msgspec
 
@@ -28,7 +27,13 @@ from commands.campaign.project.files import (
     was_written,
 )
 from commands.campaign.project.libraries import installed_among
-from commands.campaign.project.masked_copies import copy_masked, is_closed, passwords_in_files
+from commands.campaign.project.masked_copies import (
+    BYTES_MAX,
+    copy_masked,
+    is_closed,
+    is_full_of_passwords,
+    passwords_in_files,
+)
 from commands.campaign.project.modes import restore_modes
 from commands.campaign.project.private_files import keys_of, private_among
 from commands.campaign.project.references import FILES_MAX, References
@@ -36,9 +41,6 @@ from commands.campaign.project.systems import is_file
 from harness.records.project import COPIES, Project, has_project, read_project, write_project
 from harness.scenario import Scenario
 from harness.store import RunFolder, hide_from_pytest
-
-BYTES_MAX: Final = 64_000_000
-"""A run keeps copies up to this size in all, the smallest files first."""
 
 
 class Used(msgspec.Struct, frozen=True, kw_only=True):
@@ -87,7 +89,8 @@ def store_project(
     closed = [name for name in project.files if is_closed(root / name, root, like)]
     files = [root / name for name in project.files]
     passwords = passwords_in_files(files, [root / name for name in closed])
-    project = msgspec.structs.replace(project, private=sorted({*project.private, *closed}))
+    dumps = [name for name in project.files if is_full_of_passwords(root / name)]
+    project = msgspec.structs.replace(project, private=sorted({*project.private, *closed, *dumps}))
     masked = []
     for name in names_to_copy(project) if copies else ():
         (copy := run / COPIES / name).parent.mkdir(parents=True, exist_ok=True)

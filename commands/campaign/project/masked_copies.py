@@ -8,11 +8,19 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from cluster.masking.written import keys_among, passwords_written_in, with_stand_ins
+from cluster.masking.written import (
+    count_passwords,
+    keys_among,
+    passwords_written_in,
+    with_stand_ins,
+)
 from commands.campaign.project.files import is_readable
 
-_TEXT_BYTES_MAX: Final = 1 << 20
-"""A longer text is data or generated code, and a search for passwords would take seconds."""
+BYTES_MAX: Final = 64_000_000
+"""A run keeps copies up to this size in all, the smallest files first."""
+_SHORT_BYTES_MAX: Final = 1 << 20
+_PASSWORDS_MAX: Final = 100
+"""Of a longer text. Each password costs one more pass over it."""
 _READERS: Final = {stat.S_IRGRP: stat.S_IXGRP, stat.S_IROTH: stat.S_IXOTH}
 """The bit that lets group or others read a file -> that which lets them pass a folder."""
 
@@ -29,10 +37,22 @@ def is_closed(file: Path, root: Path, like: Path) -> bool:
     )
 
 
+def is_full_of_passwords(file: Path) -> bool:
+    """Return whether `file` is a long text with too many passwords to mask, such as a dump."""
+    return _is_long(file) and count_passwords(text_in(file), str(file)) > _PASSWORDS_MAX
+
+
 def passwords_in_files(files: Iterable[Path], closed: Sequence[Path] = ()) -> list[str]:
-    """Return the passwords in `files`. In a `closed` one, each word that looks generated is one."""
-    found = passwords_written_in({str(file): text_in(file) for file in files})
-    return sorted({*found, *(key for file in closed for key in keys_among(text_in(file)))})
+    """Return the passwords in `files`, except in those that are full of them. In a short `closed`
+    one, each word that looks generated is one.
+    """
+    texts = {str(file): text_in(file) for file in files if not is_full_of_passwords(file)}
+    keys = [key for file in closed if not _is_long(file) for key in keys_among(text_in(file))]
+    return sorted({*passwords_written_in(texts), *keys})
+
+
+def _is_long(file: Path) -> bool:
+    return is_readable(file) and file.stat().st_size > _SHORT_BYTES_MAX
 
 
 def copy_masked(file: Path, copy: Path, known: Iterable[str] | None = None) -> None:
@@ -50,8 +70,8 @@ def copy_beside(file: Path, copy: Path, scenario: Path) -> None:
 
 
 def text_in(file: Path) -> str:
-    """Return the text of `file` with its own line ends; none if it is binary or too long."""
-    if not is_readable(file) or file.stat().st_size > _TEXT_BYTES_MAX:
+    """Return the text of `file` with its own line ends; none if it is binary or never kept."""
+    if not is_readable(file) or file.stat().st_size > BYTES_MAX:
         return ""
     content = file.read_bytes()
     return "" if b"\0" in content else content.decode(errors="surrogateescape")

@@ -130,6 +130,31 @@ def test_server_and_client_get_the_same_stand_in(tmp_path):
     assert sorted(read_project(run.path).masked) == ["client.py", "etc/db.conf"]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("between", ["\n", " "])
+@pytest.mark.parametrize("secret", ['"password": "%s"', '"url": "redis://app:%s@db"'])
+def test_a_long_text_gets_a_stand_in_too(tmp_path, secret, between):
+    """Generated files may have a single line."""
+    rows = f'"city": "Zürich",{between}' * 40_000
+    text = f"{{{rows}{secret},{between}{rows}}}"
+
+    run = failed_run(tmp_path, {"seed.json": text % KEY})
+
+    assert not files_with_key(run)
+    assert (run.path / "project/seed.json").stat().st_size == len((text % STAND_IN).encode())
+
+
+@pytest.mark.slow
+def test_a_long_text_that_is_full_of_passwords_is_not_copied(tmp_path):
+    """To mask them all would take minutes."""
+    rows = [f"password = {KEY}{number} # {'.' * 1000}\n" for number in range(1100)]
+
+    run = failed_run(tmp_path, {"users.conf": "".join(rows)})
+
+    assert not files_with_key(run)
+    assert read_project(run.path).private == ["users.conf"]
+
+
 @pytest.mark.parametrize("closed", ["etc/db.conf", "etc"])
 def test_a_file_that_others_may_not_read_is_not_copied(tmp_path, closed):
     """The run has its hash."""
@@ -152,7 +177,7 @@ def test_a_replay_names_the_variable_for_the_password_of_an_option(tmp_path, mon
 
 
 def test_nobody_else_may_write_to_a_stored_disk(tmp_path):
-    """While the node ran, its user was unknown."""
+    """The program may have opened its files."""
     (data := tmp_path / "data").mkdir()
     (program := data / "program").touch()
     data.chmod(0o777)
