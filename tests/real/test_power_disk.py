@@ -65,6 +65,15 @@ def write(path, data, *, sync=True):
     os.close(descriptor)
 
 
+def test_other_users_cannot_write_to_a_new_disk(require, tmp_path):
+    """Its folders stay as they are if the harness is killed."""
+    require("fuse", "mounts the disk")
+    with mounted_disk(tmp_path) as new:
+        folders = [new.mount, new.source, new.source / "files"]
+
+        assert [folder.stat().st_mode & 0o022 for folder in folders] == [0, 0, 0]
+
+
 def run(*words, **options):
     return subprocess.run(words, check=True, capture_output=True, text=True, **options).stdout
 

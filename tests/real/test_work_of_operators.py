@@ -182,6 +182,32 @@ def test_a_database_that_ships_ignores_the_variables_of_an_operator(
     assert exact(tmp_path, system, value={"steps": steps}, world="local").valid is True
 
 
+AS_NOBODY = """
+from cluster.systems.etcd import Etcd
+
+class AsNobody(Etcd):
+    nodes, user = 1, "nobody"
+
+    def lacks_for_backups(self, world):
+        return ""
+
+    def restore_backup(self, node, path):
+        assert not path.parent.stat().st_mode & 0o022
+        super().restore_backup(node, path)
+"""
+
+
+@pytest.mark.long("variants")
+def test_only_the_user_of_a_container_may_write_its_backup(tmp_path, require):
+    """The folder is one of this machine."""
+    require("docker", "runs the node")
+    (system := tmp_path / "as_nobody.py").write_text(AS_NOBODY)
+
+    result = exact(tmp_path, system, value={"steps": BACKUP_AND_RESTORE}, world="docker")
+
+    assert result.valid is True, result.findings
+
+
 def test_an_exact_upgrade_needs_no_keys(tmp_path):
     """It hits all nodes."""
     result = exact(tmp_path, STORE, "upgrade", versions=TWO)

@@ -83,8 +83,11 @@ class Backups(Recovery):
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
         folder.parent.chmod(0o755)
-        folder.chmod(0o777 if self.name == "docker" else 0o755)  # only an image knows its user
-        if slot.service.user:
+        folder.chmod(0o755)
+        if self.name == "docker":  # only an image knows its user, who owns the data
+            owner = slot.host.data.stat()
+            shutil.chown(folder, owner.st_uid, owner.st_gid)
+        elif slot.service.user:
             with suppress(OSError, LookupError):  # a user namespace has no other users
                 shutil.chown(folder, slot.service.user)
 

@@ -49,10 +49,11 @@ def main() -> int:
     arguments = parser.parse_args()
     harness = os.getppid()
     end_with_harness(Path(arguments.mount).absolute())
-    os.umask(0)
+    os.umask(0o022)
     hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     backing = Backing(arguments.source)
+    os.umask(0)  # the kernel has applied the caller's own to the mode of each new file
     if arguments.owner:
         os.chown(backing.files, *arguments.owner)
     control = Control(arguments.control)

@@ -45,6 +45,7 @@ class WithAssertionFile(Operations):
         if handle != _HANDLE:
             return super().write(path, data, offset, handle, flags)
         write = Write(time.monotonic_ns(), self.caller.thread, data)
+        self._record.touch(0o644)  # the daemon has no umask
         with self._record.open("ab") as record:  # its reader removes it
             record.write(write.line())
         return len(data)

@@ -193,6 +193,7 @@ def _record(operations: Operations, request: Record) -> None:
     volume, changes = operations.volume, operations.changes
     if request.pipes:
         changes.begin(*request.pipes)
+    Path(request.path).touch(0o644)  # the daemon has no umask
     file = Path(request.path).open("wb")  # noqa: SIM115 - the volume closes it
     volume.record(file, request.files_without_data, changes.note_page)
 
