@@ -25,7 +25,7 @@ HOST = "127.0.0.1"
 def command(store: Path, port: int) -> int:
     """Show the runs, checks and nightly runs of the store at http://127.0.0.1:PORT, until Ctrl-C.
 
-    Nothing is changed, and other machines cannot connect.
+    Nothing is changed, and other machines and users are refused.
     """
     from harness.fetching import require
 

@@ -9,7 +9,7 @@
     /compare?run=A&run=B    two runs side by side
 
 Only names of this machine are answered, so that a page from elsewhere cannot read the store through
-the browser. Nothing is written to the store.
+the browser. Other users of this machine get nothing. Nothing is written to the store.
 """
 
 import socket
@@ -31,6 +31,7 @@ from reports.site.causes import NightCauses, newest_causes
 from reports.site.comparison import compare
 from reports.site.folder_view import inside, load_inside, pack, stored_files
 from reports.site.search import choices, matching
+from reports.site.visitors import is_welcome
 from reports.wording import start_phrase
 
 ROWS_MAX: Final = 200
@@ -199,7 +200,14 @@ def _list_page(
 
 
 class _QuietHandler(serving.WSGIRequestHandler):
-    """Answers requests without a line for each."""
+    """Answers the requests of this user, without a line for each."""
+
+    def run_wsgi(self) -> None:
+        """Answer a request, or refuse it."""
+        if is_welcome(self.client_address, self.connection.getsockname()):
+            super().run_wsgi()
+        else:
+            self.send_error(403, explain="Another user runs this server; start your own")
 
     def log_request(self, code: int | str = "-", size: int | str = "-") -> None:
         """Do nothing."""
