@@ -31,7 +31,7 @@ from control_lab import (
     wait_until,
 )
 
-from commands.campaign.control.image import control_base
+from commands.campaign.control.image import control_base, control_image
 from tests.real.test_tutorial import BLOCK, TUTORIAL, write
 
 pytestmark = [
@@ -70,6 +70,21 @@ def project(require) -> Iterator[Project]:
     require("docker", "runs the control container")
     with folder_of_user(Project) as made:
         yield made
+
+
+def test_the_image_has_no_credentials_of_pip(require, monkeypatch) -> None:
+    """The user's own commands still get them."""
+    require("docker", "builds the image")
+    monkeypatch.setenv("PIP_TRUSTED_HOST", "swordfish.invalid")
+    install = "echo ${#PIP_TRUSTED_HOST} >/length"
+
+    image = control_image(control_base(print), [install], b"", print)
+
+    history = output_of("docker", "history", "--no-trunc", image)
+    assert "swordfish" not in history + output_of("docker", "inspect", image)
+    script = "cat /length; python -c 'import msgspec'"
+    shown = output_of("docker", "run", "--rm", "--network=none", image, "sh", "-ec", script)
+    assert shown.split() == ["17"]
 
 
 def test_the_main_job_in_containers_is_valid(project: Project) -> None:

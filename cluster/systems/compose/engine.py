@@ -67,13 +67,17 @@ class CommandFailed(ValueError):
 
 
 def output_of(
-    command: Sequence[str], timeout_s: float = ANSWER_S, given: IO[bytes] | None = None
+    command: Sequence[str],
+    timeout_s: float = ANSWER_S,
+    given: IO[bytes] | None = None,
+    variables: Mapping[str, str] = {},
 ) -> str:
     """Return what a command of Docker or Compose prints; the file `given` is its input."""
     try:
         done = subprocess.run(
             command,
             stdin=given or subprocess.DEVNULL,
+            env={**os.environ, **variables},
             capture_output=True,
             errors="replace",
             check=False,
@@ -165,7 +169,9 @@ def build_image(context: str, tag: str, options: Sequence[str]) -> None:
     output_of(["docker", "build", "--force-rm", "--tag", tag, *options, "--", context], IMAGE_S)
 
 
-def build_from(files: Mapping[str, bytes], tag: str, options: Sequence[str]) -> None:
+def build_from(
+    files: Mapping[str, bytes], tag: str, options: Sequence[str], variables: Mapping[str, str] = {}
+) -> None:
     """Build from a context with these files. It is sent as input, because Docker as a snap cannot
     see our temporary folders.
     """
@@ -178,7 +184,8 @@ def build_from(files: Mapping[str, bytes], tag: str, options: Sequence[str]) -> 
                 entry.mtime = int(time.time())
                 archive.addfile(entry, io.BytesIO(content))
         context.seek(0)
-        output_of(["docker", "build", "--force-rm", "--tag", tag, *options, "-"], IMAGE_S, context)
+        command = ["docker", "build", "--force-rm", "--tag", tag, *options, "-"]
+        output_of(command, IMAGE_S, context, variables)
 
 
 def images_made_since(began_s: float) -> frozenset[str]:

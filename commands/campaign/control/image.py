@@ -10,6 +10,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import shlex
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -29,6 +30,10 @@ _KEPT_MAX: Final = 8
 """So many images of each stage stay."""
 _INDEXES: Final = ("PIP_INDEX_URL", "PIP_EXTRA_INDEX_URL", "PIP_TRUSTED_HOST")
 _PROXIES: Final = ("http_proxy", "https_proxy", "no_proxy", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
+_CARRIER: Final = "FTP_PROXY"
+"""An image records its build arguments, except those for proxies, and the old builder has no
+secrets. So this one brings pip's settings, which may hold credentials, to the user's commands.
+"""
 _CERTIFICATES: Final = ("PIP_CERT", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE")
 _ADD_PROGRAM: Final = """
 COPY program /opt/reprise/site/
@@ -58,22 +63,33 @@ def control_image(base: str, installs: Sequence[str], requirements: bytes, say: 
     recipe = (IMAGE / "Dockerfile.control").read_text("utf-8")
     image = _stage("tools", recipe, files, {"BASE_IMAGE": base, "CLIENT_IMAGE": client}, say)
     if installs or requirements:
-        recipe = f"FROM {image}\n{install_steps(installs, has_requirements=bool(requirements))}"
+        recipe = install_recipe(image, installs, has_requirements=bool(requirements))
         image = _stage("installed", recipe, {"requirements.txt": requirements}, {}, say)
     files = {f"program/{name}": content for name, content in program_files().items()}
     return _stage("program", f"FROM {image}{_ADD_PROGRAM}", files, {}, say)
 
 
-def install_steps(installs: Sequence[str], *, has_requirements: bool) -> str:
-    """Return the lines of a Dockerfile that install what the user has asked for."""
-    lines = [f"ARG {name}" for name in _INDEXES]
+def install_recipe(image: str, installs: Sequence[str], *, has_requirements: bool) -> str:
+    """Return a Dockerfile that adds to `image` what the user has asked for."""
+    lines = [f"FROM {image}"]
     for install in installs:
         script = f"apt-get update -qq && {install}" if "apt" in install else install
-        lines.append(f"RUN {json.dumps(['sh', '-ec', script])}")
+        lines.append(_step(script))
     if has_requirements:
         lines.append("COPY requirements.txt /opt/reprise/")
-        lines.append("RUN pip install --quiet --no-cache-dir -r /opt/reprise/requirements.txt")
+        lines.append(_step("pip install --quiet --no-cache-dir -r /opt/reprise/requirements.txt"))
     return "\n".join(lines)
+
+
+def _step(script: str) -> str:
+    with_settings = f'eval "${_CARRIER}"; unset {_CARRIER}; {script}'
+    return f"RUN {json.dumps(['sh', '-ec', with_settings])}"
+
+
+def _exports() -> str:
+    """Return the commands with which a shell gets the user's settings of pip."""
+    names = [name for name in _INDEXES if name in os.environ]
+    return "; ".join(f"export {name}={shlex.quote(os.environ[name])}" for name in names)
 
 
 def _stage(
@@ -92,10 +108,12 @@ def _stage(
     say(f"building {tag} (once)")
     arguments = [f"{name}={base}" for name, base in bases.items()]
     arguments += [name for name in (*_INDEXES, *_PROXIES) if name in os.environ]
+    variables = {_CARRIER: _exports()} if _CARRIER in recipe else {}
+    arguments += variables
     # With --quiet the old builder too prints the output of a failed step as an error.
     options = ["--quiet", *(f"--build-arg={argument}" for argument in arguments)]
     try:
-        build_from(context, tag, options)
+        build_from(context, tag, options, variables)
     except ValueError as error:
         raise ValueError(f"{tag} could not be built: {error}") from None
     _remove_old(stage)
