@@ -295,6 +295,31 @@ def test_a_container_that_ends_under_load_is_not_taken_for_a_job(tmp_path):
     assert "job: true" in result.data["evidence"][0]["what"]
 
 
+def test_an_exit_of_a_container_just_before_a_kill_is_its_own(tmp_path):
+    """Docker tells the exit code only after the kill has begun."""
+    gives_up = "test -e /ran && exec redis-server; touch /ran; redis-server & sleep 5"
+    text = f"""
+services:
+  db:
+    image: reprise-example-redis
+    command: [sh, -c, '{gives_up}; echo "no ledger"; exit 3']
+    x-reprise: {{protocol: redis}}
+""".replace("redis-server", "redis-server --protected-mode no")
+    steps = ["await-log db 'no ledger'", "sleep 30", "kill db", "await-calm"]
+    fault = {"f": "episode", "when": {"kind": "at", "time_s": 0.1}, "value": {"steps": steps}}
+
+    result = reprise.run(
+        "register",
+        system=str(written(tmp_path, text)),
+        world="docker",
+        faults=[fault],
+        time_limit_s=1.0,
+        store=tmp_path / "store",
+    )
+
+    assert any("ended with exit code 3" in found["what"] for found in result.findings)
+
+
 def test_the_compose_file_of_this_project_is_read():
     """It has five nodes, and keys without effect."""
     project = engine.resolved(Surroundings(ROOT / "docker-compose.yml"))
