@@ -8,6 +8,13 @@ EFFECTS = "effects"
 """Their key in the final state of a node. A run that was cut off has none."""
 
 
+class DiskCounts(msgspec.Struct, frozen=True, kw_only=True):
+    """What a disk has seen so far."""
+
+    operations: int
+    errors: int
+
+
 class Effects(msgspec.Struct, kw_only=True):
     """None stands for what the world cannot see, or had no reason to look at."""
 

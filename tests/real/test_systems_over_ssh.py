@@ -132,3 +132,57 @@ def test_what_install_adds_to_a_host_is_gone_after_the_run(
     assert result.valid is True, result.findings
     assert "toy" not in lab.run(0, "ls", "/usr/local/bin", "/usr/share").split()
     assert "toy-python" not in lab.run(0, "ls", "/usr/local/bin")
+
+
+THREE_STORES = """
+[system]
+protocol = "redis"
+nodes = 3
+unset_variables = ["SSH_.*"]
+command = ["bash", "{here}/start.sh", "{name}", "{here}/store.py", "{address}", "{data}"]
+setup = [["sh", "-c", "echo setup has $(env | grep -c ^SSH_)"]]
+"""
+START = """
+echo "node has $(env | grep -c ^SSH_)"
+[ $1 = n1 ] && echo hello >/dev/udp/n2/9
+[ $1 = n3 ] && exec python3 $2 $3 /tmp
+exec python3 $2 $3 $4
+"""
+"""Only n1 and n2 talk, and n3 does not use its disk."""
+
+
+@pytest.mark.long("variants")
+def test_faults_on_hosts_count_only_with_an_effect(tmp_path: Path, monkeypatch: Any) -> None:
+    """And no program gets the variables of the login that its system has ruled out."""
+    lab = ssh_lab.lab()
+    reach = lab.reach()
+    monkeypatch.setenv("REPRISE_HOSTS", ",".join(reach.hosts[:3]))
+    monkeypatch.setenv("REPRISE_SSH_KEY", reach.key)
+    monkeypatch.setenv("REPRISE_KNOWN_HOSTS", reach.known_hosts)
+    for name, text in {"store.py": STORE, "start.sh": START, "store.toml": THREE_STORES}.items():
+        (tmp_path / name).write_text(text)
+    cuts = [{"f": "partition", "targets": [node]} for node in ("n2", "n3")]
+    for_a_second = {"path": "", "extra_ns": 0, "duration_ns": 10**9, "target": "one"}
+    errors = [
+        {"f": "disk-fault", "value": {**for_a_second, "kind": kind, "order": order}}
+        for kind, order in (("full", ["n2", "n1", "n3"]), ("eio", ["n3", "n1", "n2"]))
+    ]
+    faults = [
+        {**fault, "when": {"kind": "at", "time_s": 0.2 * number}}
+        for number, fault in enumerate([*cuts, *errors], 1)
+    ]
+
+    result = reprise.run(
+        "register",
+        system=str(tmp_path / "store.toml"),
+        world="ssh",
+        store=tmp_path,
+        time_limit_s=4.0,
+        faults=faults,
+    )
+
+    facts = result.data["facts"]
+    assert facts["faults"]["cut"] == facts["faults"]["disk-full"] == 1
+    assert facts["faults_without_effect"] == {"cut": 1, "disk-eio": 1}
+    assert (result.folder / "nodes/n1/node.log").read_text().count("has 0") == 2
+    assert "reprise" not in lab.run(0, "nft", "list", "tables")

@@ -6,12 +6,21 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from itertools import pairwise
+from typing import Protocol, runtime_checkable
 
-from cluster.effects import Effects
+from cluster.effects import DiskCounts, Effects
 from cluster.trace import Event, Fault
 from cluster.worlds.disks.failing_disks import DISK_ERRORS, FailingDisks
 from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from cluster.worlds.system.node import NodeSlot
+
+
+@runtime_checkable
+class _HostElsewhere(Protocol):
+    """A host whose disk is on another machine."""
+
+    async def disk_counts(self) -> DiskCounts:
+        """Ask the disk."""
 
 
 class EffectWatch:
@@ -22,26 +31,24 @@ class EffectWatch:
         self.of: defaultdict[str, Effects] = defaultdict(Effects)
         self.complete: dict[str, Effects] = {}
         """Those of all nodes, after `end`."""
-        self._here: dict[str, HostOnThisMachine] = {}
         self._operations_before: dict[str, int] = {}
         self._failing = FailingDisks()
 
     async def begin(self) -> None:
         """Note the state before the load."""
         for node, slot in self._slots.items():
-            if isinstance(slot.host, HostOnThisMachine):
-                self._here[node] = slot.host
-                self._operations_before[node] = slot.host.disk.status().newest
+            if isinstance(slot.host, HostOnThisMachine | _HostElsewhere):
+                self._operations_before[node] = (await self._counts(node)).operations
 
-    def disk_fails(self, fault: Fault) -> None:
+    async def disk_fails(self, fault: Fault) -> None:
         """Note that a fault of a disk is about to begin."""
-        if fault.target in self._here:
-            self._failing.begin(fault, self._here[fault.target].disk.status().errors)
+        if fault.target in self._operations_before:
+            self._failing.begin(fault, (await self._counts(fault.target)).errors)
 
-    def disk_healed(self, node: str, actions: Collection[str] = DISK_ERRORS) -> None:
+    async def disk_healed(self, node: str, actions: Collection[str] = DISK_ERRORS) -> None:
         """Note that these faults of a disk have ended."""
         if self._failing.has_fault(node):
-            errors = self._here[node].disk.status().errors
+            errors = (await self._counts(node)).errors
             self.of[node].unmet += self._failing.end(node, errors, actions)
 
     async def end(self, trace: Sequence[Event], start_ns: int, now_ns: int) -> None:
@@ -53,13 +60,20 @@ class EffectWatch:
         has_hit_disks = any(fault.action.startswith("disk-") for fault in faults)
         for node, slot in self._slots.items():
             effects = self.of[node]
-            self.disk_healed(node)
+            await self.disk_healed(node)
             effects.down_ns = [
                 (one.ended_ns, following.began_ns - start_ns if following else now_ns)
                 for one, following in pairwise([*slot.incarnations, None])
                 if one and one.ended_ns >= 0
             ]
-            if has_hit_disks and node in self._here:
-                newest = self._here[node].disk.status().newest
+            if has_hit_disks and node in self._operations_before:
+                newest = (await self._counts(node)).operations
                 effects.disk_operations = newest - self._operations_before[node]
         self.complete = {node: self.of[node] for node in self._slots}
+
+    async def _counts(self, node: str) -> DiskCounts:
+        host = self._hosts.hosts[node]
+        if isinstance(host, _HostElsewhere):
+            return await host.disk_counts()
+        status = host.disk.status()
+        return DiskCounts(operations=status.newest, errors=status.errors)

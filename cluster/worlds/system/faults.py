@@ -127,7 +127,7 @@ class HostFaults(NodeProcesses):
     async def disk_fault(self, node: str, fault: DiskFault) -> None:
         """See `DiskFaults`. It is recorded first, because it excuses only what comes later."""
         with self._applying(f"disk-{fault.kind}", node) as event:
-            self.effects.disk_fails(event)
+            await self.effects.disk_fails(event)
             if fault.kind != "slow":
                 self._slots[node].mark_log(event.at_ns)
             await self._slots[node].host.disk_fault(fault)
@@ -153,20 +153,20 @@ class HostFaults(NodeProcesses):
         """See `DiskFaults`."""
         with self._undoing("disk-heal", node):
             await self._slots[node].host.disk_heal()
-            self.effects.disk_healed(node)
+            await self.effects.disk_healed(node)
 
     async def limit_disk(self, node: str, disk_bytes: int) -> None:
         """See `DiskLimits`."""
         slot = self._slots[node]
         if disk_bytes:
             with self._applying("disk-small", node) as event:
-                self.effects.disk_fails(event)
+                await self.effects.disk_fails(event)
                 slot.mark_log(event.at_ns)
                 await slot.host.limit_disk(disk_bytes)
         else:
             with self._undoing("disk-heal", node):
                 await slot.host.limit_disk(0)
-                self.effects.disk_healed(node, ["disk-small"])
+                await self.effects.disk_healed(node, ["disk-small"])
 
     async def damage(self, node: str, damage: FileDamage) -> dict[str, Any]:
         """See `FileFaults`."""

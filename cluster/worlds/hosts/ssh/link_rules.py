@@ -1,4 +1,4 @@
-"""The packet rules that cut clients off on a node's own host, and the host's devices.
+"""The packet rules that cut clients off and count senders on a node's own host, and its devices.
 
 Pure text functions. `cluster.worlds.network.links` has the rules for links between nodes;
 `cluster.worlds.hosts.ssh.local_links` uses both.
@@ -7,7 +7,7 @@ Pure text functions. `cluster.worlds.network.links` has the rules for links betw
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 
 def render_shut(table: str, nodes: Sequence[str], port: int) -> str:
@@ -24,6 +24,19 @@ def render_shut(table: str, nodes: Sequence[str], port: int) -> str:
         for hook, end, far in (("input", "dport", "saddr"), ("output", "sport", "daddr"))
     )
     return f"table {table}\ndelete table {table}\ntable {table} {{\n{chains}\n}}\n"
+
+
+def render_senders(table: str, addresses: Mapping[str, str]) -> str:
+    """Return the nft script that counts the packets from each node, before a cut drops them."""
+    rules = [f'    ip saddr {ip} counter comment "{node}"' for node, ip in addresses.items()]
+    chain = "\n".join(["    type filter hook input priority -11; policy accept;", *rules])
+    return f"table {table} {{\n  chain at_input {{\n{chain}\n  }}\n}}\n"
+
+
+def senders_in(listing: str) -> list[str]:
+    """Return the nodes with packets in `listing`, what ``nft -j list table`` printed for that."""
+    rules = [item["rule"] for item in json.loads(listing)["nftables"] if "rule" in item]
+    return [rule["comment"] for rule in rules if rule["expr"][-1]["counter"]["packets"]]
 
 
 def mac_address_in(listing: str, address: str) -> str:

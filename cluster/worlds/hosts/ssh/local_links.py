@@ -11,7 +11,13 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, suppress
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.ssh.link_rules import device_of, mac_address_in, render_shut
+from cluster.worlds.hosts.ssh.link_rules import (
+    device_of,
+    mac_address_in,
+    render_senders,
+    render_shut,
+    senders_in,
+)
 from cluster.worlds.linux.programs import LocalRunner, missing_programs
 from cluster.worlds.linux.repair_journal import Change, ChangeLog
 from cluster.worlds.network.link_plan import Equipment, LinkPlan
@@ -45,6 +51,8 @@ class LocalLinks:
         self._matrix: Matrix | None = None
         self._queue = PacketQueue(label, "", changes, seed=seed, hook="PREROUTING")
         self._shut = Change("nft-table", f"ip reprise_{label}_clients")
+        self._senders = Change("nft-table", f"ip reprise_{label}_senders")
+        self._counts_senders = False
         self._old_queue_drops = 0
         self._shaped: dict[str, Change] = {}
         self._sent: tuple[dict[str, LinkFault], bool] = ({}, False)
@@ -84,6 +92,21 @@ class LocalLinks:
         """Let clients reach the node again."""
         self._changes.undo(self._shut)
 
+    def count_senders(self, addresses: Mapping[str, str]) -> None:
+        """Count the packets that arrive from the other nodes, if the host can do that."""
+        others = {node: address for node, address in addresses.items() if node != self._node}
+        if not missing_programs(["nft"]):  # a run without cuts does not need it
+            self._changes.open(self._senders)
+            with suppress(WorldFailed):
+                self._run(["nft", "-f", "-"], render_senders(self._senders.name, others))
+                self._counts_senders = True
+
+    def senders(self) -> list[str] | None:
+        """Return the nodes from which packets have come since `count_senders`; None: unknown."""
+        if not self._counts_senders:
+            return None
+        return senders_in(self._run(["nft", "-j", "list", "table", *self._senders.name.split()]))
+
     def drops(self) -> int:
         """Return how many packets between nodes were dropped."""
         shaped = self._old_queue_drops + sum(queue_drops(self._run, one) for one in self._shaped)
@@ -96,6 +119,7 @@ class LocalLinks:
                 steps.callback(self._changes.undo, self._shaped.pop(device))
             steps.callback(self._queue.close)
             steps.callback(self._changes.undo, self._table.change())
+            steps.callback(self._changes.undo, self._senders)
             steps.callback(self.let_in)
 
     def _apply_sent(self, sent: Mapping[str, LinkFault], *, netem: bool) -> None:

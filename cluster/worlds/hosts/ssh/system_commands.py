@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from cluster.decoding import prepared
+from cluster.effects import DiskCounts
 from cluster.worlds.assertion_writes import RECORD
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.hosts.namespaces.host import IsolatedHost
@@ -46,6 +47,7 @@ class SystemCommands(NodeCommands):
         *("do", "run", "start", "stop_listening", "version", "write"),
         *("keep_copies", "put_disk_back", "put_folder_back"),
         *("arm", "disk_fault", "end_first_start", "limit"),
+        *("count_senders", "disk_counts", "senders"),
     )
 
     def __init__(self, send: Send) -> None:
@@ -120,22 +122,31 @@ class SystemCommands(NodeCommands):
         command: list[str],
         install: str,
         user: str,
+        *,
         environment: dict[str, str],
+        unset_variables: list[str],
         limit_s: float,
     ) -> None:
         """Run a step of preparation and wait for its end, `limit_s` at most."""
         await self._require(command[0], install)
+        opened(self._host).unset_variables = unset_variables
         await asyncio.to_thread(
             opened(self._host).run, command, user=user, environment=environment, timeout_s=limit_s
         )
 
     async def start(
-        self, command: list[str], install: str, user: str, environment: dict[str, str]
+        self,
+        command: list[str],
+        install: str,
+        user: str,
+        environment: dict[str, str],
+        unset_variables: list[str],
     ) -> None:
         """Start the program; its end is sent as `ProgramEnd`."""
         if failure := opened(self._host).disk.failure:  # an agent has no watchdog to report it
             raise failure
         await self._require(command[0], install)
+        opened(self._host).unset_variables = unset_variables
         await opened(self._host).launch(
             command, user=user, environment=environment, ended=self._ended
         )
@@ -180,6 +191,16 @@ class SystemCommands(NodeCommands):
 
     async def disk_fault(self, **fault: Any) -> None:
         await opened(self._host).disk_fault(msgspec.convert(fault, prepared(DiskFault)))
+
+    async def disk_counts(self) -> DiskCounts:
+        status = await asyncio.to_thread(opened(self._host).disk.status)
+        return DiskCounts(operations=status.newest, errors=status.errors)
+
+    async def count_senders(self, addresses: dict[str, str]) -> None:
+        await asyncio.to_thread(opened(self._links).count_senders, addresses)
+
+    async def senders(self) -> list[str] | None:
+        return await asyncio.to_thread(opened(self._links).senders)
 
     async def limit(self, **limits: Any) -> None:
         await opened(self._host).limit(msgspec.convert(limits, prepared(Limits)))

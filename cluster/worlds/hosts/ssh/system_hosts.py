@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 
 from cluster.decoding import prepared
+from cluster.effects import DiskCounts
 from cluster.node_names import OWN
 from cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write, take_record
 from cluster.worlds.disks.mounted.messages import LostWork
@@ -128,6 +129,8 @@ class RemoteHosts:
                 f"open TCP port {self._port} between all hosts, and for this machine",
             )
         on_each(lambda agent: agent.call("system_stop_listening"), agents)
+        if len(hosts) > 1:  # only now, since the hosts have just tried to reach each other
+            on_each(lambda agent: agent.call("system_count_senders", addresses=addresses), agents)
 
 
 class RemoteHost:
@@ -140,6 +143,7 @@ class RemoteHost:
         self.folder = self.data = Path()
         self.log = folder / "node.log"
         self.killed_by: Struck | None = None
+        self.unset_variables: Sequence[str] = ()
         self.loop: asyncio.AbstractEventLoop
         self.listener = Listener(self._receive, self._lose)
         self._kept = folder
@@ -205,6 +209,7 @@ class RemoteHost:
             install=self._install,
             user=user,
             environment=dict(environment),
+            unset_variables=[*self.unset_variables],
             limit_s=timeout_s,
         )
 
@@ -221,6 +226,7 @@ class RemoteHost:
                 install=self._install,
                 user=user,
                 environment=dict(environment),
+                unset_variables=[*self.unset_variables],
             )
         except BaseException:
             self._ended = None  # `kill` must not wait for a program that may never have started
@@ -252,6 +258,9 @@ class RemoteHost:
 
     async def disk_differences(self) -> list[str]:
         return [*await self._do("disk_differences")]
+
+    async def disk_counts(self) -> DiskCounts:
+        return msgspec.convert(await self.agent.ask("system_disk_counts"), prepared(DiskCounts))
 
     async def lost_work(self) -> LostWork:
         return msgspec.convert(await self._do("lost_work"), prepared(LostWork))
@@ -393,8 +402,11 @@ class RemoteNetwork:
             self.cut_clients(())
 
     def peers(self) -> dict[str, list[str]]:
-        """Tell of no node: the hosts may talk for other reasons, and through routers."""
-        return {}
+        """Return for each node the others at which a packet of its host has arrived."""
+        senders = {name: host.agent.call("system_senders") for name, host in self._hosts.items()}
+        if None in senders.values():
+            return {}
+        return {node: [peer for peer in senders if node in senders[peer]] for node in senders}
 
     def _apply(self) -> None:
         addresses = {host.name: host.address for host in self._hosts.values()}
