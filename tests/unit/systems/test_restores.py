@@ -210,6 +210,25 @@ def test_a_message_since_the_backup_is_not_enqueued_again_behind_newer_ones(orde
     assert judged_after_the_faults("queue linearizable", QUEUE, *last).valid is valid
 
 
+@pytest.mark.parametrize("promise", ["every-event", "retained-events"])
+@pytest.mark.parametrize(
+    ("events", "invariants"),
+    [
+        ([[1, "k", 1], [3, "k", 3]], []),
+        ([[1, "k", 1], [2, "k", 2], [3, "k", 3]], []),
+        ([[1, "k", 1], [3, "k", 3], [4, "k", 2]], ["write-after-restore"]),
+    ],
+)
+def test_a_watch_gets_no_write_since_the_backup_behind_a_newer_one(promise, events, invariants):
+    """A store that replays it gives it a new revision, so the events are still in order."""
+    writes = [(at, f, change, [*change, change[1]]) for at, f, change in REGISTER]
+    watch = (400, "watch", None, {"after": 0, "events": events})
+
+    verdict = judged_after_the_faults(f"watch {promise}", writes, watch)
+
+    assert [found["invariant"] for found in verdict.evidence] == invariants
+
+
 def test_a_write_that_was_held_during_the_restore_may_come_after_later_ones():
     """It was invoked before the restore had ended."""
     held = Operation(time_ns=250, process=1, f="txn", value=[["append", 1, 2]])
