@@ -15,6 +15,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
 
@@ -49,6 +50,9 @@ sys.dont_write_bytecode = False
 
 # Tests make their base image from Debian's packages, and never ask a registry.
 os.environ["REPRISE_NO_PULL"] = "1"
+
+# Tests leave nothing in the user's own cache. Theirs stays, so that images are unpacked only once.
+os.environ["XDG_CACHE_HOME"] = f"{tempfile.gettempdir()}/reprise-test-cache-{os.geteuid()}"
 
 # After each import of numpy the threads of OpenBLAS would spin before they go to sleep.
 os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "4")

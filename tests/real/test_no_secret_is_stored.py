@@ -151,7 +151,8 @@ class Project:
             (folder / name).write_text(text)
 
     def call(self, *words: object, code: int = 1) -> str:
-        names = ("PATH", "HOME", "DOCKER_HOST", "REPRISE_NO_PULL", "REPRISE_BASE_IMAGE")
+        names = ("PATH", "HOME", "XDG_CACHE_HOME", "DOCKER_HOST")
+        names += ("REPRISE_NO_PULL", "REPRISE_BASE_IMAGE")
         needed = {name: os.environ[name] for name in names if name in os.environ}
         variables = {**needed, **self.shell, "LISTED": LISTED}
         done = subprocess.run(

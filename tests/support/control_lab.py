@@ -50,7 +50,9 @@ class UserFolder:
         process = subprocess.Popen(
             shlex.split(command),
             cwd=self.folder,
-            env=os.environ | {"HOME": str(self.folder), "REPRISE_NO_PULL": "1"} | variables,
+            env=os.environ
+            | {"HOME": str(self.folder), "XDG_CACHE_HOME": "", "REPRISE_NO_PULL": "1"}
+            | variables,
             user=USER,
             group=USER,
             extra_groups=[grp.getgrnam("docker").gr_gid],

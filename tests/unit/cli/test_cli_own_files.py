@@ -1,5 +1,6 @@
 """Commands delete or replace only the files that Reprise has written."""
 
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -46,6 +47,21 @@ def test_a_second_check_removes_its_own_old_pictures_and_no_other():
     reprise(CHECK)
 
     assert [*Path("docs").glob("*/*.svg")] == [picture]
+
+
+@pytest.mark.parametrize("home", ["history.edn", "~nobody-of-this-name"])
+def test_check_replaces_its_report_without_a_home(home, tmp_path, monkeypatch, capsys):
+    """Not even root can write below a file, and a user of a container may have no home at all."""
+    monkeypatch.setenv("XDG_CACHE_HOME", f"{home}/.cache")
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    assert reprise(CHECK) == Exit.INVALID
+    first = Path("docs/results.json").read_text()
+
+    Path("history.edn").write_text("\n".join(WRITE_SKEW.splitlines()[1:4:2]))
+    reprise(CHECK)
+
+    assert Path("docs/results.json").read_text() != first
+    assert "exists" not in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("name", ["docs/report.html", "docs/results.json"])
