@@ -20,7 +20,6 @@ from cluster.systems.mariadb import Client
 from cluster.systems.mysql import MySQL
 from cluster.systems.system import Node
 
-_PORT = 33061
 _INTERVAL_S = 1.0
 _INSIDE = ("ONLINE", "RECOVERING")
 """States of members of a group."""
@@ -81,9 +80,11 @@ class MySQLGroupReplication(MySQL):
             "enforce-gtid-consistency": "ON",
             "plugin-load-add": "group_replication.so",
             "group-replication-group-name": "00000000-0000-11ef-8000-0000000000ff",
-            "group-replication-local-address": f"{node.address}:{_PORT}",
+            # The other stack, XCOM, listens at a port of its own on all addresses.
+            "group-replication-communication-stack": "MYSQL",
+            "group-replication-local-address": f"{node.address}:{node.port}",
             "group-replication-group-seeds": ",".join(
-                f"{one.address}:{_PORT}" for one in node.nodes
+                f"{member.address}:{member.port}" for member in node.nodes
             ),
             "group-replication-consistency": self.options["group_replication_consistency"],
             "group-replication-start-on-boot": "OFF",

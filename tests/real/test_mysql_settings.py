@@ -61,6 +61,16 @@ def test_repeatable_read_is_no_snapshot_isolation_in_mysql(
     assert result.valid is valid, result.findings
 
 
+def test_a_member_of_a_group_has_no_port_but_that_of_its_server() -> None:
+    """The port of the stack XCOM would be open on all addresses of the host."""
+    node = MagicMock(address="10.0.0.1", port=3306)
+
+    settings = load_system("mysql-group-replication")().settings(node)
+
+    assert settings["group-replication-communication-stack"] == "MYSQL"
+    assert settings["group-replication-local-address"] == f"{settings['bind-address']}:3306"
+
+
 def run_group(tmp_path: Path, *faults: dict[str, Any], **options: Any) -> Any:
     """The result of a group of which one member is cut off."""
     written = {"kind": "after", "f": "write", "nth": 5}
