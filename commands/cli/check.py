@@ -65,7 +65,8 @@ PIPED_BYTES_MAX: Final = 1 << 32
     "--consistency-models",
     type=LIST_OR_NOTHING,
     metavar="LIST",
-    help="Consistency models for transactions (default: strict-serializable); '': none, look for "
+    help="Consistency models for transactions (default: strict-serializable, or "
+    "strong-session-serializable for a format without times); '': none, look for "
     "--anomalies alone.",
 )
 @click.option(

@@ -97,10 +97,12 @@ def _numbered(
     all_micro = [micro for _, micro_operations, _ in transactions for micro in micro_operations]
     keys = _Numbers([key for _, key, _ in all_micro])
     values = _Numbers([item for _, _, item in all_micro if item is not None])
-    if any(item == INITIAL and f == "w" for f, _, item in all_micro):
-        raise UserMistake(
-            f"the history writes {INITIAL}, which in this format means that nothing was written"
-        )
+    for f, _, item in all_micro:
+        if item == INITIAL and (f == "w" or values.of(item) == INITIAL):
+            raise UserMistake(
+                f"the history {'writes' if f == 'w' else 'reads'} {INITIAL}, "
+                "which in this format means that nothing was written"
+            )
     for session, micro_operations, committed in transactions:
         numbered = [
             (f, keys.of(key), INITIAL if item is None else values.of(item))

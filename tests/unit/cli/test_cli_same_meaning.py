@@ -68,6 +68,26 @@ def test_an_invented_value_stays_invalid_in_a_format_without_times(tmp_path, to)
     assert check(tmp_path / to, "rw-register") == Exit.INVALID
 
 
+@pytest.mark.parametrize("to", ["plume", "awdit"])
+def test_a_read_of_zero_is_not_converted_to_a_read_of_nothing(tmp_path, to, capsys):
+    """Nobody has written it, but in these formats it would be the initial value."""
+    (tmp_path / "original").write_text(INVENTED.replace("7]]", "0]]"))
+
+    assert main(["convert", str(tmp_path / "original"), "--to", to]) == Exit.MISTAKE
+    assert "the history reads 0" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("to", ["plume", "awdit"])
+def test_a_format_without_times_never_passes_a_model_of_real_time(tmp_path, to, capsys):
+    """The default is a model of sessions, and is shown."""
+    (tmp_path / "original").write_text(TWO_SESSIONS)
+    main(["convert", str(tmp_path / "original"), "--to", to, "--out", str(tmp_path / to)])
+
+    assert check(tmp_path / to, "rw-register") == Exit.VALID
+    assert "models: strong-session-serializable" in capsys.readouterr().out
+    assert check(tmp_path / to, "rw-register -c strict-serializable") == Exit.MISTAKE
+
+
 @pytest.mark.parametrize(("nil", "code"), [("absent", Exit.INVALID), ("unknown", Exit.VALID)])
 def test_the_option_says_what_nil_means(tmp_path, nil, code):
     """Without it the verdict of this history is unknown."""
