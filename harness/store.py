@@ -16,11 +16,12 @@ from __future__ import annotations
 
 import re
 import shutil
+import stat
 import unicodedata
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from glob import iglob
-from itertools import chain
+from itertools import chain, takewhile
 from pathlib import Path
 from typing import Any, BinaryIO, Literal
 
@@ -49,6 +50,8 @@ _GIVEN_NAME_MAX = 226
 """The temporary link to a run has this name and the start time in one file name of 255 bytes."""
 _DISKS = ("data", "disk", "kept")
 """In a node's folder: its disk, the files behind a mounted disk, and copies that faults made."""
+_CLASSES = ((stat.S_IRWXG, stat.S_IRGRP, stat.S_IXGRP), (stat.S_IRWXO, stat.S_IROTH, stat.S_IXOTH))
+"""For group and for others: all their rights, that to read a file, and that to enter a folder."""
 
 _trace_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(prepared(Event))
 _lines: msgspec.json.Decoder[list[Any]] = msgspec.json.Decoder(list[Any])
@@ -196,10 +199,13 @@ class _Results(msgspec.Struct):
 
 
 class Store:
-    """A folder of runs, created with its first run."""
+    """A folder of runs, created with its first run. New runs are no more open than the file
+    `source`, which has their scenario.
+    """
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, source: Path | None = None) -> None:
         self.root = root.absolute()
+        self.source = source and source.absolute()
 
     def create(self, test_name: str, start_time: str) -> RunFolder:
         """Create the folder of a new run and point ``latest`` at it.
@@ -288,7 +294,7 @@ class Store:
         for number in range(1, SAME_START_MAX + 1):
             path = parent / (start_time if number == 1 else f"{start_time}-{number}")
             try:
-                path.mkdir(parents=True)
+                path.mkdir(0o777 & ~withheld_rights(self.source), parents=True)
             except (FileExistsError, FileNotFoundError):
                 continue
             return path
@@ -396,17 +402,38 @@ def link_tree(folder: Path, copy: Path) -> None:
     shutil.copytree(folder, copy, symlinks=True, copy_function=link_or_copy, dirs_exist_ok=True)
 
 
-def write_atomically(path: Path, content: bytes) -> None:
-    """Write a file so that readers see all of the new content or none of it."""
-    with replacing(path) as temporary:
+def withheld_rights(source: Path | None) -> int:
+    """Return the mode bits of group and others, as far as they may not read the file `source`.
+
+    A file of a stored run is also closed by the folder of that run.
+    """
+    if source is None or not source.is_file():
+        return 0
+    runs = [*takewhile(lambda path: RunFolder(path).results.exists(), source.resolve().parents)]
+    return sum(
+        rights
+        for rights, read, enter in _CLASSES
+        if not source.stat().st_mode & read or not all(run.stat().st_mode & enter for run in runs)
+    )
+
+
+def write_atomically(path: Path, content: bytes, source: Path | None = None) -> None:
+    """Write a file so that readers see all of the new content or none of it; see `replacing`."""
+    with replacing(path, source) as temporary:
         temporary.write_bytes(content)
 
 
 @contextmanager
-def replacing(path: Path) -> Iterator[Path]:
-    """Yield a file to write, which takes the place of `path` unless an exception is raised."""
+def replacing(path: Path, source: Path | None = None) -> Iterator[Path]:
+    """Yield a file to write, which takes the place of `path` unless an exception is raised.
+
+    It is no more open than the file `source`.
+    """
     temporary = path.with_name(f".{path.name}.part")
     try:
+        if withheld := withheld_rights(source):
+            temporary.unlink(missing_ok=True)
+            temporary.touch(0o666 & ~withheld)
         yield temporary
         temporary.replace(path)
     except BaseException:

@@ -290,6 +290,7 @@ def _write_report(
     warning: the verdict stands without it.
     """
     from commands.cli.check_file import write_check_report
+    from harness.formats.catalogue import find_history
 
     folder = None
     try:
@@ -297,7 +298,9 @@ def _write_report(
         if folder is None:
             return None
         called = f"{CALLED} {shlex.join(sys.argv[1:])}"
-        return write_check_report(checked, folder, called, is_new=values["out"] is None)
+        source = find_history(path) if path.is_dir() else path
+        is_new = values["out"] is None
+        return write_check_report(checked, folder, called, source=source, is_new=is_new)
     except UserMistake as mistake:
         place, reason = folder, str(mistake)
     except OSError as error:

@@ -268,11 +268,11 @@ def _describe_fact(fact: str, value: Any) -> str:
 
 
 def write_check_report(
-    checked: CheckedFile, folder: Path, command: str, *, is_new: bool = False
+    checked: CheckedFile, folder: Path, command: str, *, source: Path | None, is_new: bool = False
 ) -> Path:
     """Write ``report.html``, ``results.json`` and a picture of each cycle into `folder`; return the
     HTML file. Raise UserMistake if a file of the user is in the way. No later check writes into a
-    folder that `is_new`.
+    folder that `is_new`. The files are no more open than the history `source`.
     """
     files = {folder / name: content for name, content in _report_files(checked, command).items()}
     require_replaceable(files)
@@ -280,7 +280,7 @@ def write_check_report(
         old_picture.unlink()
     for file, content in files.items():
         file.parent.mkdir(parents=True, exist_ok=True)
-        write_atomically(file, content)
+        write_atomically(file, content, source)
         if not is_new:
             note_as_own(file)
     return folder / _PAGE

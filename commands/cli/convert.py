@@ -65,7 +65,7 @@ def command(file: Path, **values: Any) -> int:
         if out is None:
             _convert(file, values, cast(BinaryIO, _StandardOutput()))
             return 0
-        with _replacing(out) as opened:
+        with _replacing(out, file) as opened:
             _convert(file, values, opened)
     except OSError as error:
         where = f"{error.filename}: " if error.filename else ""
@@ -85,13 +85,14 @@ class _StandardOutput(io.RawIOBase):
 
 
 @contextmanager
-def _replacing(out: Path) -> Iterator[BinaryIO]:
+def _replacing(out: Path, file: Path) -> Iterator[BinaryIO]:
     """Open a temporary file that replaces `out` when it is complete, so that no half history is
-    left.
+    left. It is no more open than the history in `file`.
 
     Devices are opened directly. Raise UserMistake if `out` is a file of the user.
     """
     from commands.cli.own_files import note_as_own, require_replaceable
+    from harness.formats.catalogue import find_history
     from harness.store import replacing
 
     if out.exists() and not out.is_file():
@@ -99,7 +100,7 @@ def _replacing(out: Path) -> Iterator[BinaryIO]:
             yield opened
         return
     require_replaceable([out])
-    with replacing(out) as temporary, temporary.open("wb") as opened:
+    with replacing(out, find_history(file)) as temporary, temporary.open("wb") as opened:
         yield opened
     note_as_own(out)
 

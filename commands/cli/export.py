@@ -33,6 +33,7 @@ def command(run: Path, kind: str | None, out: Path | None) -> int:
     event.
     """
     from commands.cli.own_files import note_as_own, require_replaceable
+    from harness.store import RunFolder, withheld_rights
     from reports.results.export import export, files_of
     from reports.results.run_data import load, needs_analysis
 
@@ -51,6 +52,7 @@ def command(run: Path, kind: str | None, out: Path | None) -> int:
         require_replaceable(files_of(kind, out).values())
     for path in export(loaded, kind, out or loaded.folder / "frames"):
         if out:
+            path.chmod(path.stat().st_mode & ~withheld_rights(RunFolder(loaded.folder).history))
             note_as_own(path)
         click.echo(str(path))
     return 0

@@ -111,17 +111,19 @@ def command(
                 "give neither --world nor --times"
             )
         return carry_out(
-            job, lambda: subject.repeating.look_into(job, look), json=json, quiet=quiet
+            job, "replay", lambda: subject.repeating.look_into(job, look), json=json, quiet=quiet
         )
     if world is None:
-        return carry_out(job, lambda: subject.repeating.replay(job, times), json=json, quiet=quiet)
+        return carry_out(
+            job, "replay", lambda: subject.repeating.replay(job, times), json=json, quiet=quiet
+        )
     if times is not None:
         raise UserMistake("give --times or --world, not both")
     check_store(values["store"])
     failure = failure_for_world(job.run, job.known, world, job.copy, job.cause)
     if subject.needs_namespaces(world):
         job.prepare(failure.scenario)
-    store = Store(values["store"])
+    store = Store(values["store"], source=job.run.scenario)
     with progress(f"reproducing in {world}", 1, quiet=quiet) as bar:
         summary = reproduce_failure(failure, store, start_time_now(), print_notice, job.reach)
         bar.at(1, "checked")

@@ -112,7 +112,9 @@ def _first_workload(request: Request) -> str:
         prepare_worlds(scenario)
 
     world = request.worlds[0] if request.worlds else request.subject.default_world
-    probe = Probe(prepare=prepare, store=Store(request.store), start_time=start_time_now())
+    probe = Probe(
+        prepare=prepare, store=Store(request.store, request.path), start_time=start_time_now()
+    )
     first, *others = (scenario.workload for scenario in supported_scenarios(request, world, probe))
     if others and not request.quiet:
         print_notice(
@@ -174,7 +176,7 @@ def _scenarios(request: Request) -> list[Scenario]:
 
 def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]:
     """Run the scenarios and print what they came to; after Ctrl-C, those that have ended."""
-    store, start_time = Store(request.store), start_time_now()
+    store, start_time = Store(request.store, request.path), start_time_now()
     summaries: list[Summary] = []
     places = [request.subject.describe_nodes(scenario) for scenario in scenarios]
     is_job = len(scenarios) > 1

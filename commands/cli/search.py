@@ -212,7 +212,7 @@ def _probe(request: Request, budget_s: float | None, scheduler: str) -> Probe:
 
     return Probe(
         prepare=partial(prepare_first_start, scheduler),
-        store=Store(request.store),
+        store=Store(request.store, request.path),
         start_time=start_time_now(),
         until=budget_from(time.time(), budget_s).first_end_s,
     )
@@ -299,7 +299,7 @@ def _search_like(
     with progress("searching for the failure", seeds or 0, quiet=request.quiet, unit="seed") as bar:
         summary = search_reproduction(
             failure,
-            Store(request.store),
+            Store(request.store, open_run(run).scenario),
             start_time_now(),
             seeds=seeds,
             budget_s=budget_s,

@@ -62,5 +62,5 @@ def command(
     if is_default and results.system and results.world != "sim":
         jobs = 0  # such runs mostly wait, so the load of the machine decides
     return carry_out(
-        job, lambda: subject.repeating.shrink(job, budget_s, jobs), json=json, quiet=quiet
+        job, "shrink", lambda: subject.repeating.shrink(job, budget_s, jobs), json=json, quiet=quiet
     )

@@ -13,6 +13,7 @@ import click
 
 from commands.campaign.extras import require_encryption
 from commands.campaign.project.copies import ProgramCopy, choose_copy, listed
+from commands.campaign.repeating.changed_files import Replacer, saving_changed_files
 from commands.campaign.repeating.interface import Conclusion, Job
 from commands.campaign.run.places import ignore
 from commands.campaign.run.replay import other_release
@@ -55,8 +56,20 @@ def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> Job:
     )
 
 
-def carry_out(job: Job, work: Callable[[], Conclusion], *, json: bool, quiet: bool) -> int:
+def carry_out(
+    job: Job, command: Replacer, work: Callable[[], Conclusion], *, json: bool, quiet: bool
+) -> int:
     """Do the `work` of `job`, and `conclude` it with the copy of the program that has run."""
+    with saving_changed_files(job.run.path, command, print_notice):
+        conclusion = _conclusion_of(job, work)
+        code = conclude(conclusion, json=json, quiet=quiet, copy=job.copy)
+    if conclusion.release is not None:
+        wait_for_user()
+        conclusion.release()
+    return code
+
+
+def _conclusion_of(job: Job, work: Callable[[], Conclusion]) -> Conclusion:
     try:
         conclusion = work()
     except HarnessError as error:
@@ -69,11 +82,7 @@ def carry_out(job: Job, work: Callable[[], Conclusion], *, json: bool, quiet: bo
         raise
     if conclusion.summary.get("differs") != []:  # only an identical replay has an empty list
         _name_other_release(job.run)
-    code = conclude(conclusion, json=json, quiet=quiet, copy=job.copy)
-    if conclusion.release is not None:
-        wait_for_user()
-        conclusion.release()
-    return code
+    return conclusion
 
 
 def _name_other_release(run: RunFolder) -> None:

@@ -231,3 +231,17 @@ def test_the_verdict_names_large_values(reprise, project) -> None:
     run = failed_run(reprise, project, "-o", "value_bytes=300")
 
     assert open_run(run).read_results().system_options == {"value_bytes": 300}
+
+
+def test_a_private_run_stays_private_and_keeps_the_notes_of_its_owner(reprise, project) -> None:
+    """The simulator copies its files into the folder, and a replay replaces that of the last."""
+    scenario = failed_run(reprise, project) / "scenario.toml"
+    scenario.chmod(0o600)
+    run = Path(reprise("run", "--scenario", scenario)[2]["run"])
+    assert run.stat().st_mode & 0o077 == 0
+
+    reprise("replay", run)
+    (run / "replayed/notes.txt").write_text("mine")
+
+    assert reprise("replay", run)[0] == 0
+    assert [file.name for file in run.glob("saved-*/replayed/*")] == ["notes.txt"]

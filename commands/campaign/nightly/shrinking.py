@@ -17,6 +17,7 @@ from commands.campaign.nightly.processes import (
     succeeds_in_process,
 )
 from commands.campaign.project.copies import choose_copy
+from commands.campaign.repeating.changed_files import saving_changed_files
 from commands.campaign.repeating.interface import Job
 from commands.campaign.run.places import ignore
 from commands.campaign.run.progress import Progress, no_progress
@@ -76,10 +77,11 @@ def shrink_run(run: Path, budget_s: float, log: Path, cause: str = "") -> None:
         prepare=ignore,
         cause=cause,
     )
-    try:
-        conclusion = subject_of_run(folder).repeating.shrink(job, budget_s, os.cpu_count() or 1)
-    except HarnessError as error:
-        sys.exit(str(error))
-    if conclusion.end == "interrupted":
-        sys.exit("interrupted")  # without the page, which says that the run is shrunk
-    conclusion.write_pages()
+    with saving_changed_files(folder.path, "shrink", print):
+        try:
+            conclusion = subject_of_run(folder).repeating.shrink(job, budget_s, os.cpu_count() or 1)
+        except HarnessError as error:
+            sys.exit(str(error))
+        if conclusion.end == "interrupted":
+            sys.exit("interrupted")  # without the page, which says that the run is shrunk
+        conclusion.write_pages()

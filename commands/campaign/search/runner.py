@@ -214,7 +214,7 @@ class Runner(msgspec.Struct, frozen=True):
     @property
     def _store(self) -> Store:
         assert self.store is not None
-        return _StoreOfWholeRuns(self.store.root)
+        return _StoreOfWholeRuns(self.store.root, self.store.source)
 
     @contextmanager
     def _new_run(self, scenario: Scenario) -> Iterator[RunFolder]:

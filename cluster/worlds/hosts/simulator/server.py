@@ -276,9 +276,11 @@ def _check(supervisor: Supervisor) -> None:
 def _copy_files(folder: int) -> None:
     if not (log := Path(RUN, "runner.log")).stat().st_size:
         log.unlink()
-    # The real folders are read-only here, except through a descriptor from before.
-    command = ["/bin/cp", "-dR", "--preserve=mode,links", f"{RUN}/.", f"/proc/self/fd/{folder}/"]
-    subprocess.run(command, pass_fds=[folder], check=True, capture_output=True)
+    # Only the entries, so that the folder of a private run keeps its mode.
+    if entries := sorted(map(str, Path(RUN).iterdir())):
+        # The real folders are read-only here, except through a descriptor from before.
+        command = ["/bin/cp", "-dR", "--preserve=mode,links", *entries, f"/proc/self/fd/{folder}/"]
+        subprocess.run(command, pass_fds=[folder], check=True, capture_output=True)
 
 
 def _reply(ending: Ending) -> NoReturn:
