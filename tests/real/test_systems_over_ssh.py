@@ -36,6 +36,9 @@ print("listening", flush=True)
 Server((sys.argv[1], 6379), Connection).serve_forever()
 """
 """Speaks a little of the Redis protocol, and never fsyncs its log."""
+SYNCING_STORE = "import os" + STORE.replace(
+    "values[words[0]] = words[1]", "os.fsync(log.fileno()); values[words[0]] = words[1]"
+).replace("log.seek(0)", "log.seek(0); os.fsync(os.open(sys.argv[2], os.O_RDONLY))")
 
 
 @pytest.mark.second_python
@@ -74,6 +77,33 @@ def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: A
     assert lab.run(0, "ls", f"/home/{ssh_lab.TRUSTED}/.reprise/runs") == ""
     assert "store.py" not in lab.run(0, "ps", "ax")
     assert "reprise" not in lab.run(0, "cat", "/proc/self/mounts")
+
+
+@pytest.mark.long("variants", gate=["folder"])
+@pytest.mark.parametrize(("place", "valid"), [("data", True), ("folder", "unknown")])
+def test_the_disk_control_finds_where_a_host_keeps_the_log(place, valid, tmp_path, monkeypatch):
+    """The store fsyncs each write, so it loses nothing in either place."""
+    reach = ssh_lab.lab().reach(ssh_lab.TRUSTED)
+    monkeypatch.setenv("REPRISE_HOSTS", reach.hosts[0])
+    monkeypatch.setenv("REPRISE_SSH_KEY", reach.key)
+    monkeypatch.setenv("REPRISE_KNOWN_HOSTS", reach.known_hosts)
+    (tmp_path / "store.py").write_text(SYNCING_STORE)
+    command = ["python3", "{here}/store.py", "{address}", f"{{{place}}}"]
+    file = tmp_path / "store.toml"
+    file.write_text(f'[system]\nprotocol = "redis"\ncommand = {json.dumps(command)}\n')
+    loss = {"f": "power-loss", "when": {"kind": "at", "time_s": 1.0}, "targets": ["all"]}
+
+    result = reprise.run(
+        "set",
+        system=str(file),
+        world="ssh",
+        store=tmp_path,
+        time_limit_s=1.5,
+        faults=[{**loss, "value": {"duration_ns": 50_000_000}}],
+    )
+
+    assert result.valid == valid, result.findings
+    assert ("the data is not on the disks" in str(result.findings)) is (place == "folder")
 
 
 @pytest.mark.long("variants")
