@@ -16,7 +16,6 @@ from harness.checkers.run.disk_control import (
     PUT_DISKS_BACK,
     PUT_FOLDERS_BACK,
 )
-from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from harness.history.writes import may_have_written
 from harness.runner.client import IdleNemesis
@@ -24,16 +23,17 @@ from nemesis.process import at_once, start_all
 from nemesis.ready import until
 
 AWAIT_WRITES: Final = "await-writes"
-_LOAD_NS: Final = SECOND_NS // 2
-"""How long the load goes on after its first acknowledged write."""
+RESTART: Final = "restart-on-own-files"
 
 
 class DiskControlNemesis(IdleNemesis):
     """Copies the files of all nodes, waits for writes, and starts the nodes again on the copies."""
 
-    fs = frozenset({KEEP_FILES, AWAIT_WRITES, PUT_DISKS_BACK, PUT_FOLDERS_BACK})
+    fs = frozenset({KEEP_FILES, AWAIT_WRITES, RESTART, PUT_DISKS_BACK, PUT_FOLDERS_BACK})
 
-    def __init__(self) -> None:
+    def __init__(self, load_ns: int) -> None:
+        """The load goes on for `load_ns` after its first acknowledged write."""
+        self._load_ns = load_ns
         self.history: list[Operation] = []
         """That of the run so far."""
         self.watchers = (self.history.append,)
@@ -46,6 +46,9 @@ class DiskControlNemesis(IdleNemesis):
             await at_once(world, world.pause, world.nodes)
             await cast("Any", world).use_control_copies(lambda _, copies: copies.keep())
             await at_once(world, world.resume, world.nodes)
+        elif operation.f == RESTART:
+            await at_once(world, world.kill, world.nodes)
+            await start_all(world, world.nodes)
         elif operation.f == PUT_DISKS_BACK:
             await _restart_after(world, self._put_disk_back)
             names = {masked(legible(name)) for names in self._changed.values() for name in names}
@@ -53,7 +56,7 @@ class DiskControlNemesis(IdleNemesis):
         elif operation.f == PUT_FOLDERS_BACK:
             await _restart_after(world, self._put_folder_back)
         elif await until(world, lambda: any(map(may_have_written, self.history))):
-            await world.sleep(_LOAD_NS)
+            await world.sleep(self._load_ns)
         return operation.completed("info")
 
     def _put_disk_back(self, node: str, copies: Copies) -> None:

@@ -93,7 +93,7 @@ def _reaching(
 ) -> Result:
     """Run `checked`; if it passes without a crash among `faults`, also its neighbouring crashes."""
     from commands.campaign.repeating.neighbours import deciding_run
-    from commands.campaign.repeating.reached_crashes import NOT_REACHED, lack_of_faults
+    from commands.campaign.shrink.reached_crashes import NOT_REACHED, lack_of_faults
 
     def attempt(scenario: Scenario, **_: bool) -> tuple[Result, Lack | None, Mapping[str, Any]]:
         result = run_once(scenario=dump_scenario(scenario))

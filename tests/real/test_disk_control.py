@@ -68,6 +68,17 @@ def test_an_index_on_the_disk_is_not_enough(workload, world, tmp_path):
     assert "it was gone when only log in the nodes' folders" in indexed.findings[0]["what"]
 
 
+@pytest.mark.long("variants", gate=["moves-at-start-sim", "moves-later-sim"])
+@pytest.mark.parametrize("world", ["local", "sim"])
+@pytest.mark.parametrize("habit", ["moves-at-start", "moves-later"])
+def test_records_that_leave_the_disk_later_earn_no_pass(habit, world, tmp_path):
+    """A short control would find them all on the disk."""
+    result = run("set", tmp_path, habit=habit, world=world, time_limit_s=2)
+
+    assert result.valid == "unknown"
+    assert NOT_ON_DISKS in result.findings[0]["what"]
+
+
 def test_a_run_that_touches_no_disk_needs_no_control(tmp_path):
     """A kill loses nothing, wherever the files are."""
     assert run("set", tmp_path, "add", {**POWER_LOSS, "f": "kill"}).valid is True
@@ -78,17 +89,19 @@ def test_a_replay_has_the_verdict_of_the_control_too(tmp_path):
     assert reprise.replay(run("set", tmp_path, "add")).data["identical"]
 
 
-@pytest.mark.parametrize(("outside", "code"), [("add", 2), ("", 0)])
-def test_a_search_has_one_control_for_all_its_seeds(outside, code, tmp_path, capsys):
+@pytest.mark.parametrize(
+    ("option", "code"), [("outside=add", 2), ("habit=moves-at-start", 2), ("outside=", 0)]
+)
+def test_a_search_has_one_control_for_all_its_seeds(option, code, tmp_path, capsys):
     """A control that passes is not among the runs that the search accounts for."""
     search = ["search", "set", "--system", STORE, "--world", "sim", "--nemesis", "power"]
     search += ["--nodes", "1", "--seeds", "2", "--seed", "1", "--time-limit", "1.5"]
-    search += ["-o", f"outside={outside}", "-o", "interval_s=0.5", "--store", str(tmp_path)]
+    search += ["-o", option, "-o", "interval_s=0.5", "--store", str(tmp_path)]
 
     assert run_command([*search, "--json", "--quiet"]) == code
     summary = json.loads(capsys.readouterr().out.splitlines()[-1])
-    assert summary["runs"]["begun"] == 2 + bool(outside)
-    assert (NOT_ON_DISKS in str(summary["evidence"])) is bool(outside)
+    assert summary["runs"]["begun"] == 2 + bool(code)
+    assert (NOT_ON_DISKS in str(summary["evidence"])) is bool(code)
     assert summary["disk_control_s"] > 0
 
 

@@ -76,6 +76,12 @@ class WrittenFiles:
                     yield link, status
 
 
+def folder_contents(folder: Path) -> set[tuple[int, ...]]:
+    """Return the size and the checksum of each file in the folder of a node, but for markers."""
+    files = files_below(folder, OURS)
+    return {_content(path, status) for path, status in files if status.st_size >= _MARKER_BYTES}
+
+
 def _content(path: Path, status: os.stat_result) -> tuple[int, ...]:
     """A time says little: each start may write the same configuration again."""
     with suppress(OSError), path.open("rb") as file:

@@ -23,6 +23,7 @@ from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
 from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.damage import DamageImpossible, require_stopped
+from cluster.worlds.disks.beside_disk import FilesBesideDisk
 from cluster.worlds.disks.control_copies import Copies
 from cluster.worlds.disks.data_directories import DataDirectories
 from cluster.worlds.errors import WorldFailed
@@ -194,6 +195,15 @@ class HostFaults(NodeProcesses):
         await prepare(self.system, slot, self._thread)
         action = WIPED_DISK if demand else "disk-wipe"
         self._note_damage(node, action, demand, self.system.wiped_disk_message)
+
+    def files_beside_disks(self) -> dict[str, FilesBesideDisk]:
+        """Note the files that each node has beside its disk now. A compose file's have none."""
+        hosts = {node: slot.host for node, slot in self._slots.items()}
+        return {
+            node: FilesBesideDisk(host.folder, host.processes if self.name == "local" else list)
+            for node, host in hosts.items()
+            if isinstance(host, HostOnThisMachine) and not containers_of(self.system)
+        }
 
     async def use_control_copies(self, work: Callable[[str, Copies], None]) -> None:
         """Call `work` with each node and its copies, all at once."""

@@ -95,6 +95,8 @@ class NodeProcesses(FaultTimeline):
         """How long it took to prepare all nodes and to start them."""
         self.out_of_reach: dict[str, list[str]] = {}
         """Node -> `LostWork.out_of_reach` of the last power loss that had such files."""
+        self.writers_beside_disks: set[str] = set()
+        """The nodes that have changed a file beside their disks since the load began."""
         self.untrusted: frozenset[str] = frozenset()
         """The nodes that can lose what they write in their first start; set it before that."""
         self.first_files: dict[str, list[str]] = {}

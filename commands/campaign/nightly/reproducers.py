@@ -32,7 +32,7 @@ from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.runner import Order, Runner
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare
-from commands.campaign.systems.disk_control import control_of
+from commands.campaign.systems.disk_control import control_of, needs_long_control
 from harness.checkers.signature import Cause
 from harness.code_version import release
 from harness.errors import HarnessError, RunFailed, UserMistake
@@ -198,7 +198,8 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether the disk control passes, if a run of `scenario` needs one."""
         if not passed.needs_disk_control:
             return True
-        return self._run_once(reproducer, Attempt(1, control_of(scenario))).outcome == "passed"
+        control = control_of(scenario, is_long=needs_long_control(passed.facts))
+        return self._run_once(reproducer, Attempt(1, control)).outcome == "passed"
 
     def _run_once(self, reproducer: RunFolder, attempt: Attempt) -> RunRecord:
         key = (reproducer.path, msgspec.json.encode(attempt.scenario))

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Final
 
 from harness.errors import UserMistake
-from harness.store import Store
 
 _PROBE_BYTES: Final = 1 << 16
 """Written to a store before a run, and removed: a small part of what a run writes."""
@@ -20,6 +19,8 @@ def check_store(store: Path) -> None:
 
     Missing folders are created later.
     """
+    from harness.store import Store  # noqa: PLC0415 - the help of a command does not need it
+
     existing = store.absolute()
     try:
         while not existing.exists() and existing != existing.parent:

@@ -12,8 +12,8 @@ import msgspec
 from commands.campaign.project.copies import relative_paths
 from commands.campaign.project.extensions import is_file as is_extension
 from commands.campaign.project.systems import is_file
-from commands.campaign.repeating.reached_crashes import faults_to_reach
 from commands.campaign.run.outcome import stored_text
+from commands.campaign.shrink.reached_crashes import faults_to_reach
 from commands.campaign.shrink.seed_count import NOT_MEASURED, seed_count
 from commands.campaign.systems.joint_scenarios import with_renamed
 from harness.checkers.signature import cause_in

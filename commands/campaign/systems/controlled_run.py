@@ -11,7 +11,12 @@ from msgspec.structs import replace
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.stages import CHECKERS, report_stage
-from commands.campaign.systems.disk_control import control_of, needs_control, with_control
+from commands.campaign.systems.disk_control import (
+    control_of,
+    needs_control,
+    needs_long_control,
+    with_control,
+)
 from harness.scenario import Scenario
 from harness.store import RunFolder
 
@@ -28,8 +33,9 @@ def with_disk_control(
     report_stage(CHECKERS, "checking that the data is on the disks")
     own = RunFolder(folder.path / _FOLDER)
     own.path.mkdir()
+    is_long = needs_long_control(finished.results.facts)
     with keeping_evidence(own):
-        control = execute(control_of(finished.scenario), own).results
+        control = execute(control_of(finished.scenario, is_long=is_long), own).results
     own.settle_disks(keep=False)
     if control.valid is True:
         shutil.rmtree(own.path)

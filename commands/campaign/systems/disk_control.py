@@ -6,6 +6,7 @@ keeps its disks and its logs, and only a pass pays for it.
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Final
 
 from msgspec.structs import replace
@@ -23,7 +24,7 @@ from harness.checkers.run.disk_control import (
     DiskControl,
     changed_in_folders,
 )
-from harness.checkers.run.unused_disks import NEEDS_CONTROL
+from harness.checkers.run.unused_disks import NEEDS_CONTROL, WRITES_BESIDE_DISK
 from harness.generator import (
     SECOND_NS,
     Generator,
@@ -40,7 +41,7 @@ from harness.runner.client import Nemesis
 from harness.runner.test import Test, Workload
 from harness.runner.timeouts import ClientTimeouts
 from harness.scenario import DISK_CONTROL, NO_NEMESIS, Drawn, Scenario, workloads_in
-from nemesis.disk_control import AWAIT_WRITES, DiskControlNemesis
+from nemesis.disk_control import AWAIT_WRITES, RESTART, DiskControlNemesis
 from nemesis.package import Composed
 from nemesis.ready import ReadyNemesis
 from workloads.antithesis import TEST_COMMANDS
@@ -52,6 +53,8 @@ _WITHOUT_READS: Final = ("lock", TEST_COMMANDS)
 _RATE_HZ, _SIMULATED_RATE_HZ = 300.0, 100.0
 _BACKGROUND_HZ: Final = 20.0
 """The rate of a workload whose work may be done in the background: the control waits for it."""
+_SHORT_LOAD_S, _LONGEST_LOAD_S = 0.5, 15.0
+"""How long the load goes on after its first acknowledged write."""
 _REPLAY_S: Final = 2.0
 """How much of `System.settle_s` a node gets to replay its own log, as after a crash state."""
 _MOSTLY_ENQUEUES: Final = 90
@@ -72,8 +75,19 @@ def has_control(scenario: Scenario) -> bool:
     return bool(controlled_workloads(scenario.workload)) and not is_known_program(scenario.system)
 
 
-def control_of(scenario: Scenario) -> Scenario:
-    """Return the disk control for the runs of `scenario`, which has `controlled_workloads`."""
+def needs_long_control(facts: Container[str]) -> bool:
+    """Return whether a run with these `facts` has written files beside its disks.
+
+    Its store may move its data there only later: when a log is full, or at a restart.
+    """
+    return WRITES_BESIDE_DISK in facts
+
+
+def control_of(scenario: Scenario, *, is_long: bool = False) -> Scenario:
+    """Return the disk control for the runs of `scenario`, which has `controlled_workloads`.
+
+    If it `is_long`, its load is no less than theirs, and a restart follows.
+    """
     names = controlled_workloads(scenario.workload)
     scenario = with_workloads(scenario, names)
     options = {name: value for name, value in scenario.options.items() if name != EXACT}
@@ -81,6 +95,12 @@ def control_of(scenario: Scenario) -> Scenario:
         options.pop("queue.enqueue_percent", None)
         options["enqueue_percent"] = _MOSTLY_ENQUEUES
     rate_hz = _SIMULATED_RATE_HZ if scenario.simulated else _RATE_HZ
+    if not {*names} <= {*STARTS_EMPTY}:
+        rate_hz = _BACKGROUND_HZ * len(names)
+    load_s = _SHORT_LOAD_S
+    if is_long:
+        rate_hz = max(rate_hz, scenario.rate)
+        load_s = min(_SHORT_LOAD_S + scenario.time_limit_s, _LONGEST_LOAD_S)
     return replace(
         scenario,
         nemesis=[NO_NEMESIS],
@@ -88,8 +108,8 @@ def control_of(scenario: Scenario) -> Scenario:
         stimuli={},
         options=options,
         concurrency=max(2, scenario.nodes),
-        rate=rate_hz if {*names} <= {*STARTS_EMPTY} else _BACKGROUND_HZ * len(names),
-        time_limit_s=1.0,
+        rate=rate_hz,
+        time_limit_s=load_s,
         must_strike=False,
         keep_disks=False,
         drawn=Drawn(kind=DISK_CONTROL),
@@ -104,10 +124,12 @@ def control_test(
     load = clients(stagger(round(SECOND_NS / run.scenario.rate), workload.generator))
     # A snapshot may go to another place than the log.
     maintenance = [{"f": MAINTAIN, "value": {"name": name}} for name in system.maintenance]
+    restart = [{"f": RESTART}] if run.scenario.time_limit_s > _SHORT_LOAD_S else []
     # A node that serves stale reads may not have replayed its log yet.
     settle_ns = round(min(system.settle_s, _REPLAY_S) * SECOND_NS)
     failover_ns = round(system.failover_timeout_s * SECOND_NS)
-    control, checker = DiskControlNemesis(), DiskControl(run.scenario.workload)
+    control = DiskControlNemesis(round(run.scenario.time_limit_s * SECOND_NS))
+    checker = DiskControl(run.scenario.workload)
 
     def start_and_read(step: str) -> Generator:
         start = [{"f": step}, {"f": CATCH_UP}, sleep(settle_ns)]
@@ -126,7 +148,7 @@ def control_test(
     generator = phases(
         nemesis({"f": KEEP_FILES}),
         beside(nemesis([{"f": AWAIT_WRITES}, sleep(0)]), load),
-        nemesis([*maintenance, {"f": CATCH_UP}]),
+        nemesis([*maintenance, *restart, {"f": CATCH_UP}]),
         clients(workload.final_generator),
         start_and_read(PUT_DISKS_BACK),
         when_due(without_folders),

@@ -23,6 +23,7 @@ from cluster.worlds.tape import Tape
 from cluster.worlds.time_spent import TimeSpent
 from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_cut
 from commands.campaign.run.world_errors import world_errors
+from commands.campaign.systems.disk_control import has_control
 from commands.campaign.systems.everyday_list import is_of_dependency
 from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
 from commands.campaign.systems.faults import untrusted_nodes
@@ -34,7 +35,7 @@ from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.cut_off import Wait, longest_wait
 from harness.checkers.run.disk_differences import DISK_DIFFERENCES, refusals_in_words
 from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
-from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH, TRUSTED_FILES
+from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH, TRUSTED_FILES, WRITES_BESIDE_DISK
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.history.operation import NEMESIS, Operation
@@ -214,6 +215,7 @@ async def _carry_out(
     has_commands = scenario.workload == antithesis.TEST_COMMANDS
     goes_on = not has_commands or await antithesis.begin(plan.test, world, journal)
     await world.effects.begin()
+    beside_disks = world.files_beside_disks() if has_control(scenario) else {}
     folder.begin()
     world.begin(plan.settings, RulesOfRun(run))
     if not goes_on:
@@ -228,6 +230,9 @@ async def _carry_out(
     if watching is not None:
         await watching
     await world.effects.end(world.trace(), world.start_ns, world.now_ns())
+    world.writers_beside_disks = {
+        node for node, files in beside_disks.items() if files.have_changed()
+    }
 
 
 def _ends_unserved(history: Sequence[Operation]) -> bool:
@@ -298,6 +303,8 @@ def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
     state: dict[str, Any] = {name: {"0": {FILES: _has_files(disks[name])}} for name in disks}
     for name, files in world.out_of_reach.items():
         state[name]["0"][OUT_OF_REACH] = files
+    for name in world.writers_beside_disks:
+        state[name]["0"][WRITES_BESIDE_DISK] = True
     for name, files in world.first_files.items():
         if files and name not in world.untrusted and not is_of_dependency(world.system, name):
             state[name]["0"][TRUSTED_FILES] = files

@@ -17,6 +17,8 @@ from harness.checkers.traits import Traits
 NOT_FSYNCED = "not_fsynced"
 NEEDS_CONTROL = "needs_disk_control"
 """A fact: the run had a fault that reaches only what is on the disks."""
+WRITES_BESIDE_DISK = "writes_beside_disk"
+"""In the final state of a node that has changed a file elsewhere, and a fact of such a run."""
 FILES = "files"
 """In the final state of a node: whether its disk has a file that is not empty."""
 OUT_OF_REACH = "out_of_reach"
@@ -58,6 +60,8 @@ class UnusedDisks:
             rests_on_disks = self._is_recorded or any(map(_reaches_only_disks, run.trace))
             if rests_on_disks and self._has_control:
                 facts[NEEDS_CONTROL] = 1
+                if any(WRITES_BESIDE_DISK in groups["0"] for groups in run.final_state.values()):
+                    facts[WRITES_BESIDE_DISK] = 1
             return Verdict(valid=True, facts=facts)
         what = (
             "nodes lost their power, but have no files on their disks: "

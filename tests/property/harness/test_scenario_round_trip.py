@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from harness.history.operation import Kind
 from harness.scenario import (
     NO_NEMESIS,
+    SECONDS_MAX,
     After,
     At,
     FaultEntry,
@@ -55,7 +56,7 @@ scenarios = st.builds(
     world=names,
     nodes=st.integers(1, 99),
     concurrency=st.integers(1, 10_000),
-    rate=st.floats(0, 1_000_000, exclude_min=True),
+    rate=st.floats(1 / SECONDS_MAX, 1_000_000),
     time_limit_s=st.floats(0, 10_000_000, exclude_min=True),
     seed=st.integers(0, 2**64),
     nemesis=nemeses,

@@ -3,7 +3,8 @@
 The primary logs each request that changes something, and replays its logs at a start. Any other
 node passes its requests on. The `METHODS` that are named have their log in `OUTSIDE`. With the
 habit ``index``, a start takes only as many of its records as the log in `FOLDER` has counted. With
-``requests``, a file in `OUTSIDE` lists all requests.
+``requests``, a file in `OUTSIDE` lists all requests. With ``moves-at-start`` and ``moves-later``,
+the records go from `FOLDER` to `OUTSIDE` at a start, or when the process has run for a second.
 """
 
 import json
@@ -106,9 +107,18 @@ def replayed(folder, most=None):
     return log
 
 
+def move_records():
+    outside_log.write(Path(folder, "log").read_bytes())
+    own_log.truncate(0)
+    own_log.write(b'[0, "count"]\n')
+    os.fsync(own_log.fileno())
+
+
 def answer(line):
     record = [time.time(), *json.loads(line)]
     with turn:
+        if habit == "moves-later" and time.monotonic() > started_s + 1:
+            move_records()
         if habit == "requests":
             with Path(outside, "requests").open("ab") as requests:
                 requests.write(line)
@@ -152,8 +162,10 @@ class Server(socketserver.ThreadingTCPServer):
 
 
 address, primary, folder, outside, methods, habit = sys.argv[1:]
-data, turn = Data(), Lock()
+data, turn, started_s = Data(), Lock(), time.monotonic()
 own_log = replayed(folder)
 counted = Path(folder, "log").read_bytes().count(b"count") if habit == "index" else None
-outside_log = methods and replayed(outside, counted)
+outside_log = (methods or habit.startswith("moves")) and replayed(outside, counted)
+if habit == "moves-at-start":
+    move_records()
 Server((address, PORT), Connection).serve_forever()
