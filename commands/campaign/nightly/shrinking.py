@@ -77,7 +77,7 @@ def shrink_run(run: Path, budget_s: float, log: Path, cause: str = "") -> None:
         prepare=ignore,
         cause=cause,
     )
-    with saving_changed_files(folder.path, "shrink", print):
+    with saving_changed_files(run, "shrink", print):
         try:
             conclusion = subject_of_run(folder).repeating.shrink(job, budget_s, os.cpu_count() or 1)
         except HarnessError as error:
