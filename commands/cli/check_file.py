@@ -268,7 +268,12 @@ def _describe_fact(fact: str, value: Any) -> str:
 
 
 def write_check_report(
-    checked: CheckedFile, folder: Path, command: str, *, source: Path | None, is_new: bool = False
+    checked: CheckedFile,
+    folder: Path,
+    command: str,
+    *,
+    source: Path | None = None,
+    is_new: bool = False,
 ) -> Path:
     """Write ``report.html``, ``results.json`` and a picture of each cycle into `folder`; return the
     HTML file. Raise UserMistake if a file of the user is in the way. No later check writes into a
