@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import time
 from pathlib import Path
 
@@ -74,6 +75,40 @@ def test_data_outside_the_folder_makes_the_verdict_unknown(explore, writes, read
     )
 
     found = explore(f"{writes}; {RIGHT}", f"{reads} && {CHECK}", prepare, exempt="{data}.cache")
+
+    assert (found["valid"], found["causes"]) == ("unknown" if named else True, [])
+    assert not named or f"{named}, which no crash damages" in found["unknown"][0]
+
+
+PYTHON = f"{sys.executable} -Sc"
+
+
+@pytest.mark.long("variants", gate=["files", "interpreter"])
+@pytest.mark.parametrize(
+    ("writes", "reads", "named"),
+    [
+        pytest.param(":>out/a", "ls out | grep -q a", "/out/a", id="files"),
+        pytest.param("mkdir out/a", "ls out | grep -q a", "/out/a", id="folders"),
+        pytest.param("mkdir out/a", "test -d out/a", "/out/a", id="marker"),
+        pytest.param("ln -s 1 out/b; mv out/b out/a", "readlink out/a", "/out/a", id="link"),
+        pytest.param(
+            f"""{PYTHON} 'import os; os.setxattr("out", "user.a", b"")'""",
+            f"""{PYTHON} 'import os; assert os.listxattr("out")'""",
+            "/out",
+            id="attribute",
+        ),
+        pytest.param(
+            ":>out/a", "test -s {data}/db || ls out | grep -q a", "/out/a", id="after a crash"
+        ),
+        pytest.param(":>log; mkdir tmp", f"{PYTHON} 'import json'", "", id="interpreter"),
+        pytest.param("mkdir logs; :>logs/run", "test -d logs", "", id="logs"),
+        pytest.param("mkdir tmp", "mkdir -p tmp; test -d tmp", "", id="scratch"),
+        pytest.param("ln -s {data}/db db", "cat db", "", id="link to the data"),
+    ],
+)
+def test_names_and_attributes_outside_the_folder_are_data_too(explore, writes, reads, named):
+    """A listing counts only if the check needs the run's names in it."""
+    found = explore(f"{writes}; {RIGHT}", f"{reads} && {CHECK}", f"{PREPARE}; mkdir out")
 
     assert (found["valid"], found["causes"]) == ("unknown" if named else True, [])
     assert not named or f"{named}, which no crash damages" in found["unknown"][0]

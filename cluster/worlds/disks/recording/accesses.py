@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import socket
+from collections.abc import Collection, Iterator
+from contextlib import suppress
 from mmap import MAP_ANONYMOUS
 
 from cluster.worlds.disks.recording.allocation import allocate
@@ -12,6 +14,9 @@ from cluster.worlds.linux.abi import AT_CWD
 from cluster.worlds.linux.call_numbers import NUMBERS
 
 _ADDRESS_BYTES_MAX = 128
+_ENTRY_LENGTH = slice(16, 18)
+_NAME_STARTS = {"getdents": 18, "getdents64": 19}
+"""Both: where the entry of a listing has these."""
 
 
 def is_stored(path: str) -> bool:
@@ -20,10 +25,18 @@ def is_stored(path: str) -> bool:
     return path.startswith("/") and not special and not path.endswith(" (deleted)")
 
 
-class Accesses:
-    """The handlers for one run of a program whose own folder is `place`. Paths have no links."""
+def entry_at(path: str) -> str:
+    """Return `path` without links, except for its last name. Raises OSError."""
+    folder, name = os.path.split(path.rstrip("/"))
+    return os.path.normpath(f"{os.path.realpath(folder)}/{name}")
 
-    def __init__(self, place: str) -> None:
+
+class Accesses:
+    """The handlers for one run of a program whose own folder is `place`. Paths lead through no
+    links. The program's listings of folders lack the files that are `hidden`.
+    """
+
+    def __init__(self, place: str, hidden: Collection[str] = ()) -> None:
         self.read: set[str] = set()
         """The files that it has read or executed, unless it had replaced them before."""
         self.claimed: set[str] = set()
@@ -32,7 +45,11 @@ class Accesses:
         self._replaced: set[str] = set()
         self._changed: set[str] = set()
         self._looked_for: set[str] = set()
+        self._opened_folders: set[str] = set()
+        """Only those in `place`, where no interpreter looks for its modules."""
         self._listed: set[str] = set()
+        self._attributes_read: set[str] = set()
+        self._hidden = frozenset(hidden)
         handlers = {
             NUMBERS[name]: (name, handler)
             for names, handler in self._table()
@@ -41,10 +58,18 @@ class Accesses:
         self.filter: dict[int, tuple[int, int] | None] = dict.fromkeys(handlers)
         self.tracer = Tracer(handlers, filtered=True)
 
-    def depends_on(self, file: str) -> bool:
-        """Return whether it has read `file`, or asked for it without writing to it as to a log."""
-        asked = file in self._looked_for or os.path.dirname(file) in self._listed
-        return file in self.read or (asked and file not in self._changed)
+    def has_read(self, file: str) -> bool:
+        """Return whether it has read the content or the extended attributes of `file`."""
+        return file in self.read or file in self._attributes_read
+
+    def has_asked_for(self, file: str) -> bool:
+        """Return whether it has looked for `file`, without writing to it as to a log."""
+        asked = file in self._looked_for or os.path.dirname(file) in self._opened_folders
+        return asked and file not in self._changed
+
+    def has_listed(self, file: str) -> bool:
+        """Return whether it has listed the folder of `file`, without writing to that file."""
+        return os.path.dirname(file) in self._listed and file not in self._changed
 
     def _table(self) -> list[tuple[str, Handler]]:
         return [
@@ -54,8 +79,15 @@ class Accesses:
             ("execve", lambda call, path, *_: self.read.add(call.real_path(AT_CWD, path))),
             ("open", from_here(self._open)),
             ("openat", self._open),
-            ("stat lstat access", from_here(self._look_for)),
-            ("newfstatat statx faccessat faccessat2", self._look_for),
+            ("stat lstat access readlink", from_here(self._look_for)),
+            ("newfstatat statx faccessat faccessat2 readlinkat", self._look_for),
+            ("getdents getdents64", self._list),
+            ("getxattr lgetxattr listxattr llistxattr", from_here(self._read_attributes)),
+            ("fgetxattr flistxattr", self._read_attributes),
+            ("mkdir mknod", from_here(self._make)),
+            ("mkdirat mknodat", self._make),
+            ("symlink", lambda call, _, path, *__: self._make(call, AT_CWD, path)),
+            ("symlinkat", lambda call, _, *arguments: self._make(call, *arguments)),
             ("creat unlink rmdir", from_here(self._replace)),
             ("unlinkat", self._replace),
             ("rename", lambda call, old, new, *_: self._rename(call, AT_CWD, old, AT_CWD, new)),
@@ -77,7 +109,7 @@ class Accesses:
         path = call.real_path(folder, address)
         if flags & os.O_DIRECTORY:
             if call.text(address).startswith(self._place):
-                self._listed.add(path)
+                self._opened_folders.add(path)
         elif flags & (os.O_TRUNC | os.O_EXCL) or (flags & os.O_CREAT and not os.path.exists(path)):
             self._replace(call, folder, address)
         elif flags & os.O_ACCMODE and os.path.exists(path):
@@ -85,15 +117,41 @@ class Accesses:
             if not flags & os.O_APPEND:
                 self._claim(path)
         else:
-            self._looked_for.add(path)
+            self._look_for(call, folder, address)
 
     def _look_for(self, call: Call, folder: int, address: int, *_: int) -> None:
-        self._looked_for.add(call.real_path(folder, address))
+        self._looked_for.add(real := call.real_path(folder, address))
+        # A link into its own folder only shows the way to the data.
+        if not real.startswith(self._place):
+            self._looked_for.add(_entry_of(call, folder, address))
+
+    def _list(self, call: Call, descriptor: int, address: int, *_: int) -> None:
+        self._listed.add(folder := call.name_of(descriptor))
+        if not self._hidden or (size := call.carry_out()) <= 0:
+            return
+        entries = _entries(call.read(address, size), _NAME_STARTS[call.name])
+        shown = b"".join(
+            entry for name, entry in entries if f"{folder.rstrip('/')}/{name}" not in self._hidden
+        )
+        if shown:
+            call.write(address, shown)
+            call.set_result(len(shown))
+        else:  # no entry would mean the end of the folder
+            call.repeat()
+
+    def _read_attributes(self, call: Call, folder: int, address: int, *_: int) -> None:
+        is_open = call.name in ("fgetxattr", "flistxattr")
+        path = call.name_of(folder) if is_open else call.real_path(folder, address)
+        if path not in self._replaced:
+            self._attributes_read.add(path)
+
+    def _make(self, call: Call, folder: int, address: int, *_: int) -> None:
+        self._changed.add(_entry_of(call, folder, address))
 
     def _replace(self, call: Call, folder: int, address: int, *_: int) -> None:
         path = call.real_path(folder, address)
         self._replaced.add(path)
-        self._changed.add(path)
+        self._changed |= {path, _entry_of(call, folder, address)}
         self._claim(path)
 
     def _rename(self, call: Call, *arguments: int) -> None:
@@ -111,3 +169,16 @@ class Accesses:
     def _claim(self, path: str) -> None:
         if is_stored(path) and not path.startswith(self._place):
             self.claimed.add(path)
+
+
+def _entry_of(call: Call, folder: int, address: int) -> str:
+    with suppress(OSError):  # a link in /proc is closed to us, or gone
+        return entry_at(call.path(folder, address))
+    return ""
+
+
+def _entries(listing: bytes, name_start: int) -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the bytes of each entry that the kernel has put in a `listing`."""
+    while length := int.from_bytes(listing[_ENTRY_LENGTH], "little"):
+        entry, listing = listing[:length], listing[length:]
+        yield os.fsdecode(entry[name_start:].partition(b"\0")[0]), entry

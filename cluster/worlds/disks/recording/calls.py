@@ -15,7 +15,7 @@ from cluster.power_loss import PAGE_BYTES
 from cluster.worlds.disks.mounted.sparse_file import KEEP_SIZE, PUNCH_HOLE
 from cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Kind, Recording
 from cluster.worlds.disks.recording import allocation
-from cluster.worlds.disks.recording.accesses import is_stored
+from cluster.worlds.disks.recording.accesses import entry_at, is_stored
 from cluster.worlds.disks.recording.files import File, Files
 from cluster.worlds.disks.recording.filters import Filters
 from cluster.worlds.disks.recording.mappings import Mappings
@@ -370,6 +370,8 @@ class Calls:
             self._begin(call)
             if call.carry_out() == 0:
                 self._files.named(path, place, stack=self._stacks.of(call))
+        elif self._terminal and call.carry_out() == 0:
+            self._name_changed_outside(path)
 
     def _move(self, call: Call, *arguments: int) -> None:
         """Handle a rename or a hard link. The folder is a file system of its own."""
@@ -405,14 +407,17 @@ class Calls:
             self._begin(call)
             if call.carry_out() == 0:
                 self._files.removed(place, stack=self._stacks.of(call))
-        elif os.path.isfile(path) and not os.path.islink(path):
-            self._changed_outside(path)
+        elif os.path.isfile(path) or os.path.isdir(path) or os.path.islink(path):
+            self._name_changed_outside(path)
 
     def _change_attributes(self, call: Call, folder: int, address: int, *_: int) -> None:
         is_open = call.name in ("fchmod", "fsetxattr", "fremovexattr")
         path = call.link(folder) if is_open else call.path(folder, address)
-        if (file := self._files.at(path)) is not None and call.carry_out() == 0:
-            self._files.attributes_changed(file)
+        if (file := self._files.at(path)) is not None:
+            if call.carry_out() == 0:
+                self._files.attributes_changed(file)
+        elif self._terminal and call.name.endswith("xattr") and call.carry_out() == 0:
+            self._changed_outside(path)
 
     # -- private -----------------------------------------------------------------------------------
 
@@ -428,11 +433,17 @@ class Calls:
                 if is_stored(real := os.path.realpath(path)):
                     self._outside[real] = None
 
+    def _name_changed_outside(self, path: str) -> None:
+        """Like `_changed_outside`, but of a link it notes the link, and not its target."""
+        with suppress(OSError):  # a link in /proc is gone
+            if self._terminal and is_stored(entry := entry_at(path)):
+                self._outside[entry] = None
+
     def _moved_outside(self, old: str, new: str) -> None:
-        self._changed_outside(new)
+        self._name_changed_outside(new)
         folder = f"{os.path.realpath(old)}/"
         for path in [one for one in self._outside if one.startswith(folder)]:
-            self._changed_outside(f"{new}/{path.removeprefix(folder)}")
+            self._name_changed_outside(f"{new}/{path.removeprefix(folder)}")
 
     @contextmanager
     def _changing(self, file: File | None) -> Iterator[None]:

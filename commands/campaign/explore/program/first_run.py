@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Callable, Collection
 from fnmatch import fnmatch
 from pathlib import Path
 
@@ -45,6 +46,8 @@ class FirstRun(msgspec.Struct, kw_only=True):
     """The files outside the folder that the run has changed, unless they are exempt."""
     outside_read: list[str] = []
     """Those of them on which the check depends."""
+    outside_listed: list[str] = []
+    """Those of them whose folders it has listed, as an interpreter does to find its modules."""
     read: list[str] = []
     """All files that the check has read."""
     claimed: list[str] = []
@@ -53,6 +56,29 @@ class FirstRun(msgspec.Struct, kw_only=True):
     """Whether each check must be watched: after a crash it may read more."""
     unwatched: list[str] = []
     """The files `outside` that the check may read unnoticed, because it fails when it is traced."""
+
+    def outside_used(self, seen: Accesses) -> list[str]:
+        """Return the files `outside` that a check has read or asked for.
+
+        To ask for a folder in which the run has written tells nothing about what it wrote there.
+        """
+        folders = {os.path.dirname(file) for file in self.recording.outside}
+        return [
+            file
+            for file in self.outside
+            if seen.has_read(file) or (seen.has_asked_for(file) and file not in folders)
+        ]
+
+
+Watch = Callable[[Collection[str]], tuple[Ending, Accesses]]
+"""Checks an image, and hides these files from the check's listings of folders."""
+
+
+def needed_names(listed: list[str], ending: Ending, watch: Watch) -> list[str]:
+    """Return the `listed` files if a check with this `ending` decides otherwise without them."""
+    if not listed or ending.code is None:
+        return []
+    return listed if bool(watch(listed)[0].symptom) != bool(ending.symptom) else []
 
 
 def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float) -> FirstRun:
@@ -78,9 +104,9 @@ def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
     (imports := scratch / "imports").touch()
     limit_s = max(HANG_MIN_S, budget_s)
 
-    def watched() -> tuple[Ending, Accesses]:
+    def watched(hidden: Collection[str] = ()) -> tuple[Ending, Accesses]:
         workplace.lay_out(image, scratch / LOADED)
-        return workplace.watch(steps.check, limit_s, output)
+        return workplace.watch(steps.check, limit_s, output, hidden)
 
     check = steps.check if isinstance(steps.check, str) else noting_imports(steps.check, imports)
     began_s = time.monotonic()
@@ -99,10 +125,13 @@ def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
     import_all(first.late_imports)
     limit_s = hang_s(first.check_s)
     ending, seen = watched()
-    first.outside_read, first.read = [*filter(seen.depends_on, outside)], sorted(seen.read)
+    first.read, first.outside_listed = sorted(seen.read), [*filter(seen.has_listed, outside)]
+    first.outside_read = first.outside_used(seen) or needed_names(
+        first.outside_listed, ending, watched
+    )
     if not first.outside_read:
         _require_substance(recording)
-    lasting = [*filter(os.path.exists, outside)]
+    lasting = [*filter(os.path.lexists, outside)]
     if ending.symptom:
         first.unwatched = lasting
     else:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import time
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Collection, Hashable, Iterable, Iterator
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
@@ -27,6 +27,7 @@ from cluster.worlds.disks.crash_images.image_files import (
 from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
 from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Recording, TooLong
+from cluster.worlds.disks.recording.accesses import Accesses
 from cluster.worlds.disks.recording.source_lines import SourceLines
 from commands.campaign.explore.callers import Callers
 from commands.campaign.explore.cause_stories import Stories
@@ -38,6 +39,7 @@ from commands.campaign.explore.program.first_run import (
     FirstRun,
     first_run,
     hang_s,
+    needed_names,
 )
 from commands.campaign.explore.program.late_imports import import_all
 from commands.campaign.explore.program.steps import Steps
@@ -270,9 +272,16 @@ class Trials:
             self.workplace.lay_out(image, self._loaded)
             if not (ending := self.workplace.carry_out(check, limit_s, output)).lacks_a_call:
                 return ending, []
-        self.workplace.lay_out(image, self._loaded)
-        ending, seen = self.workplace.watch(check, limit_s, output)
-        return ending, [*filter(seen.depends_on, self._first.outside)]
+
+        def watched(hidden: Collection[str] = ()) -> tuple[Ending, Accesses]:
+            self.workplace.lay_out(image, self._loaded)
+            return self.workplace.watch(check, limit_s, output, hidden)
+
+        ending, seen = watched()
+        listed = [*filter(seen.has_listed, self._first.outside)]
+        if not ending.symptom and {*listed} <= {*self._first.outside_listed}:
+            listed = []  # it has passed without these even when all was acknowledged
+        return ending, self._first.outside_used(seen) or needed_names(listed, ending, watched)
 
     def _keep(self, disk: ReplayedDisk, state: CrashState, cause: CrashCause) -> CrashCause:
         # One hang has cost enough time.

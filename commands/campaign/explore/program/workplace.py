@@ -15,7 +15,7 @@ import subprocess
 import tempfile
 import time
 import tty
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
@@ -201,12 +201,15 @@ class Workplace:
         return Ending(code if ended else None, self._tail() if code else "", limit_s)
 
     def watch(
-        self, step: Step, limit_s: float, output: bytes | None = None
+        self, step: Step, limit_s: float, output: bytes | None = None, hidden: Collection[str] = ()
     ) -> tuple[Ending, Accesses]:
-        """Do the same, more slowly, and also return what the step has used."""
+        """Do the same, more slowly, and also return what the step has used.
+
+        Its listings of folders lack the files that are `hidden`.
+        """
         if output is not None:
             Path(self.place, "output").write_bytes(output)
-        seen, log = Accesses(self.place), self._new_log()
+        seen, log = Accesses(self.place, hidden), self._new_log()
         text = [] if output is None else [output.decode(errors="replace")]
 
         def start(be_traced: Callable[[], None]) -> None:
