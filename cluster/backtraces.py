@@ -19,6 +19,7 @@ from cluster.log_record import plain_text, read_record
 TRACEBACK: Final = "Traceback (most recent call last):"
 CAUGHT_AT_TOP: Final = "Caught: "
 """What `cluster.systems.caught_at_top` puts before a traceback that only looks like a crash."""
+IN_A_REQUEST: Final = "Exception occurred during processing of request from"
 UNCAUGHT: Final = (
     "Exception in thread ",
     "Exception ignored in thread started by",
@@ -27,9 +28,10 @@ UNCAUGHT: Final = (
     "Unhandled exception in client_connected_cb",
     "Fatal error: protocol.",
     "Unhandled error in Deferred",
+    IN_A_REQUEST,
 )
-"""How Java, Python, asyncio and Twisted announce an exception that has ended a thread, a task or a
-callback, while the process goes on.
+"""How Java, Python, asyncio, Twisted and socketserver announce an exception that has ended a
+thread, a task or a callback, while the process goes on.
 """
 _DETAIL: Final = re.compile(r"(?:handle|future|task|protocol|transport): |$")
 """Such lines may stand between that heading and its traceback."""

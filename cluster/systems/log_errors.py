@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from cluster.backtraces import UNCAUGHT
+from cluster.backtraces import IN_A_REQUEST, UNCAUGHT
 
 _WORD = r"(?:(?<![\w./-])|(?<=\\[nrt]))"
 """The start of a word that is no part of a name or path; in JSON it may follow an
@@ -39,6 +39,14 @@ _NO_BROKEN_CONNECTION = (
 )
 """No error of input and output follows, nor one of parsing a request that was cut short: faults and
 ready checks end the threads of connections so.
+"""
+_BUG_OF_A_HANDLER = (
+    r"(?=.{0,2000}?: [\w.]+(?:: |$))"
+    r"(?!.{0,2000}?(?:\[Errno |SSL|IndexError|UnicodeDecodeError|UnpicklingError))"
+)
+"""An exception follows, and not just the heading of another thread. Handlers of socketserver leave
+it to the server to drop a connection, so further errors of the system and of empty or halved
+requests do not count.
 """
 
 LOG_ERRORS: Mapping[str, str] = {
@@ -74,7 +82,9 @@ LOG_ERRORS: Mapping[str, str] = {
     **{
         rf"{re.escape(heading)}{_AN_EXCEPTION}{_NO_BROKEN_CONNECTION}": heading.lower()
         for heading in UNCAUGHT
+        if heading != IN_A_REQUEST
     },
+    rf"{IN_A_REQUEST}{_BUG_OF_A_HANDLER}{_NO_BROKEN_CONNECTION}": IN_A_REQUEST.lower(),
     r"Fatal Python error: |A fatal error has been detected by the Java Runtime": "fatal ",
 }
 """Pattern -> a text in lower case that every match contains, which is much faster to look for."""

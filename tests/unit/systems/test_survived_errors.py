@@ -263,3 +263,38 @@ def test_a_thread_is_judged_by_the_error_that_ends_it(error, statement, is_repor
 
     expected = [(f"{THREAD.strip()} {error}", error)] if is_reported else []
     assert [(one.line, one.crash.error) for one in matches] == expected
+
+
+REQUEST = "Exception occurred during processing of request from ('127.0.0.1', 40312)"
+
+
+@pytest.mark.parametrize(
+    ("error", "is_reported"),
+    [
+        ("KeyError: 'boom'", True),
+        ("store.Conflict: two owners", True),
+        (RESET, False),
+        ("TimeoutError: timed out", False),
+        ("PermissionError: [Errno 1] Operation not permitted", False),
+        ("ssl.SSLError: [SSL: WRONG_VERSION_NUMBER] wrong version number", False),
+        ("json.decoder.JSONDecodeError: Expecting value: line 1 column 1 (char 0)", False),
+        ("IndexError: list index out of range", False),
+    ],
+)
+def test_an_error_in_a_request_of_socketserver_counts_unless_a_fault_explains_it(
+    error, is_reported
+):
+    """A ready check sends an empty request, and a kill may cut one in half."""
+    rule = "-" * 40 + "\n"
+    log = f"{rule}{REQUEST}\n{traceback('process_request_thread', error)}{rule}".encode()
+
+    matches = [*find_matches(io.BytesIO(log), len(log), [*LOG_ERRORS])]
+
+    assert [match.crash.error for match in matches] == ([error] if is_reported else [])
+
+
+def test_headings_of_two_requests_in_one_line_are_no_error():
+    """Threads that lose their connections together print at the same time."""
+    log = f"{REQUEST}{REQUEST}\n\n{2 * traceback('process_request_thread', RESET)}{REQUEST * 2}"
+
+    assert not [*find_matches(io.BytesIO(log.encode()), len(log), [*LOG_ERRORS])]
