@@ -80,6 +80,11 @@ def written_passwords(system: object) -> list[str]:
     folder, written = _source_of(system)
     options = getattr(system, "options", {})
     found = [word for name in options for word in passwords_in_option(name, options[name])]
+    return [*found, *passwords_beside(folder, written)]
+
+
+def passwords_beside(folder: Path | None, written: str = "") -> list[str]:
+    """Return the passwords in the configurations of `folder`, and in the source code `written`."""
     entries = sorted(folder.glob("*")) if folder else []
     # The names count too: a password may be the name of a folder.
     texts = {**dict.fromkeys(map(str, entries), ""), "_.py": written}
@@ -87,7 +92,7 @@ def written_passwords(system: object) -> list[str]:
         with suppress(OSError):
             if file.stat().st_size <= _CONFIGURATION_BYTES_MAX:
                 texts[str(file)] = text_of(file)
-    return [*found, *passwords_written_in(texts)]
+    return passwords_written_in(texts)
 
 
 def secrets_in_simulation(system: object) -> Secrets:

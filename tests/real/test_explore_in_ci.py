@@ -15,6 +15,8 @@ import pytest
 from explored_programs import LONG, command, explored
 
 import reprise
+from commands.campaign.explore.program.stored_causes import check_again, fails_alike
+from harness.records.crash_causes import read_cause
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -343,3 +345,24 @@ def test_an_exploration_is_an_entry_of_a_night(tmp_path):
     assert "no longer occurs: reordered: long gone" in page
     [cause] = Path(night["night"]).glob("runs/*/*/cause-1")
     assert command("replay", cause, folder=tmp_path).returncode == 0
+
+
+def test_passwords_in_the_files_of_the_project_are_not_stored(explore, tmp_path):
+    """The check prints them, and a replay fails alike with the original and with the copy."""
+    in_check, in_settings = "Gq7Lm2Xv9Tz4Rk8w", "Kd93jXp2Qw7Zr5Lm"
+    Path("db.conf").write_text(f"password = {in_settings}\n")
+    Path("check.sh").write_text(
+        f'password="{in_check}"\ntest $(wc -l <$1/db) -ge $(wc -l <$2) && exit\n'
+        'cat *.conf; echo "error: lost as $password"; exit 1\n'
+    )
+
+    found = explore(EARLY, "sh check.sh {data} {output}")
+
+    stored = [file.read_bytes() for file in Path(found["run"]).rglob("*") if file.is_file()]
+    assert [word for word in (in_check, in_settings) if word.encode() in b"".join(stored)] == []
+    cause = Path(found["causes"][0]["image"])
+    assert "lost as ***" in (cause / "check.log").read_text()
+    for _ in ("original", "copy"):
+        ending, _ = check_again(cause, record := read_cause(cause))
+        assert fails_alike(cause, record.cause, ending)
+        (tmp_path / "check.sh").unlink(missing_ok=True)

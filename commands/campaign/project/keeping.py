@@ -86,9 +86,7 @@ def store_project(
     The `copies` have the mode of the file `like`, and neither these passwords nor the `known` ones.
     """
     root = Path(project.root)
-    closed = [name for name in project.files if is_closed(root / name, root, like)]
-    files = [root / name for name in project.files]
-    passwords = passwords_in_files(files, [root / name for name in closed])
+    closed, passwords = _closed_in(project, like), passwords_in_project(project, like)
     dumps = [name for name in project.files if is_full_of_passwords(root / name)]
     project = msgspec.structs.replace(project, private=sorted({*project.private, *closed, *dumps}))
     masked = []
@@ -103,6 +101,20 @@ def store_project(
         restore_modes(project, run / COPIES)
         hide_from_pytest(run)
     return Secrets(tuple(passwords))
+
+
+def passwords_in_project(project: Project, like: Path) -> list[str]:
+    """Return the passwords in the files of `project`, for a run whose files have the mode of the
+    file `like`.
+    """
+    root = Path(project.root)
+    closed = [root / name for name in _closed_in(project, like)]
+    return passwords_in_files([root / name for name in project.files], closed)
+
+
+def _closed_in(project: Project, like: Path) -> list[str]:
+    root = Path(project.root)
+    return [name for name in project.files if is_closed(root / name, root, like)]
 
 
 def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:

@@ -31,6 +31,7 @@ from cluster.worlds.disks.crash_images.replayed_disk import UNSYNCED_MAX, Replay
 from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Fault
 from cluster.worlds.disks.recording.calls import COPY_ACROSS, UNLIKE_EXT4
 from cluster.worlds.disks.recording.source_lines import SourceLines, missing_tools
+from cluster.worlds.masked_folder import RunSecrets
 from commands.campaign.explore.callers import Callers
 from commands.campaign.explore.cause_stories import Stories
 from commands.campaign.explore.causes import find_causes
@@ -132,11 +133,12 @@ class Explorer:
         self._checked: CheckedStates
         self._stories: Stories
 
-    def explore(self, progress: Progress) -> Exploration:
+    def explore(self, progress: Progress, secrets: RunSecrets) -> Exploration:
         """Record and try; after Ctrl-C, return what was found until then. Raises UserMistake."""
         self._progress = progress
         first: FirstRun = self.workers.ask(Trials.first_run, self._request.budget_s)
         self.workers.ask_all(Trials.use, first)
+        self._mask_passwords_of_files(first, secrets)
         has_images = not first.unrecorded and not first.outside_read
         if has_images:
             self.workers.ask(Trials.require_copy)
@@ -160,6 +162,15 @@ class Explorer:
                 self._name_causes()
             self._store_causes(first)
             return self._conclude(disk)
+
+    def _mask_passwords_of_files(self, first: FirstRun, secrets: RunSecrets) -> None:
+        """Only the first run tells which files of the user take part."""
+        # Imported this late, because every module makes each fork of a check slower.
+        from commands.campaign.explore.program import stored_causes  # noqa: PLC0415 - see above
+
+        steps, scratch = self._request.steps, self._folder / "scratch"
+        secrets.add(stored_causes.secrets_in_files(steps, first.sources, scratch))
+        self.workers.ask_all(Trials.mask, secrets.known)
 
     def _forget_states(self, disk: ReplayedDisk) -> None:
         check = partial(self.workers.each, Trials.check)
@@ -475,8 +486,7 @@ class Explorer:
             shared = self._folder / "scratch" / "shared"
             end = CrashState(len(first.recording.operations))
             self._write_state(self._checked.disk, end, shared / UNDAMAGED)
-            read = [one for one in first.read if one not in first.recording.outside]
-            stored_causes.keep_with_causes(request.steps, read, shared, folders)
+            stored_causes.keep_with_causes(request.steps, first.sources, shared, folders)
 
     def _conclude(self, disk: ReplayedDisk) -> Exploration:
         request, result = self._request, self._result

@@ -57,12 +57,17 @@ class FirstRun(msgspec.Struct, kw_only=True):
     unwatched: list[str] = []
     """The files `outside` that the check may read unnoticed, because it fails when it is traced."""
 
+    @property
+    def sources(self) -> list[str]:
+        """The files that the check has read, and the run has not written."""
+        return sorted({*self.read} - {*self.recording.outside})
+
     def outside_used(self, seen: Accesses) -> list[str]:
         """Return the files `outside` that a check has read or asked for.
 
         To ask for a folder in which the run has written tells nothing about what it wrote there.
         """
-        folders = {os.path.dirname(file) for file in self.recording.outside}
+        folders = {str(Path(file).parent) for file in self.recording.outside}
         return [
             file
             for file in self.outside

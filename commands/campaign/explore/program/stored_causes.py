@@ -14,6 +14,9 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.masking.mask import Secrets
+from cluster.masking.written import STAND_IN
+from cluster.systems.secrets_around import passwords_beside
 from cluster.telling_line import telling_line
 from cluster.worlds.masked_folder import masking
 from commands.campaign.explore.program.first_run import HANG_MIN_S
@@ -24,12 +27,12 @@ from commands.campaign.explore.program.workers import Workers
 from commands.campaign.explore.program.workplace import Ending, new_place
 from commands.campaign.project.copies import ProgramCopy, original_or_kept
 from commands.campaign.project.files import is_readable
-from commands.campaign.project.keeping import Used, project_of, store_project
+from commands.campaign.project.keeping import Used, passwords_in_project, project_of, store_project
 from harness.checkers.signature import with_place
 from harness.errors import UserMistake
 from harness.records.crash_causes import NO_RECOVERY, UNDAMAGED, CrashCause, StoredCause
 from harness.records.old_crash_causes import is_same_failure
-from harness.records.project import read_project
+from harness.records.project import Project, read_project
 from harness.scenario import Scenario
 from harness.store import link_tree
 
@@ -46,10 +49,7 @@ def keep_with_causes(steps: Steps, read: Sequence[str], shared: Path, causes: li
     """Give each folder of a cause all that the folder `shared` has, and the user's files: those
     that the steps name, and those that the check has `read`.
     """
-    named = [file for step in (steps.check, steps.run, steps.prepare) for file in _files_in(step)]
-    named += [file for file in read if Path(file).is_relative_to(Path.cwd())]
-    scenario = Scenario(workload="", options={"files": named})
-    if project := project_of(scenario, Used(secrets=secrets_of_steps(steps), opened=read), shared):
+    if project := _project_of_steps(steps, read, shared):
         # Commands name files from the current folder, so the copy must have that too.
         root = Path(os.path.commonpath([project.root, Path.cwd()]))
         way = Path(project.root).relative_to(root)
@@ -67,6 +67,25 @@ def keep_with_causes(steps: Steps, read: Sequence[str], shared: Path, causes: li
         link_tree(shared, folder)
 
 
+def secrets_in_files(steps: Steps, read: Sequence[str], scratch: Path) -> Secrets:
+    """Return the passwords in the files that `keep_with_causes` would keep."""
+    return _secrets_in(_project_of_steps(steps, read, scratch), scratch)
+
+
+def _project_of_steps(steps: Steps, read: Sequence[str], run: Path) -> Project | None:
+    named = [file for step in (steps.check, steps.run, steps.prepare) for file in _files_in(step)]
+    named += [file for file in read if Path(file).is_relative_to(Path.cwd())]
+    scenario = Scenario(workload="", options={"files": named})
+    return project_of(scenario, Used(secrets=secrets_of_steps(steps), opened=read), run)
+
+
+def _secrets_in(project: Project | None, scratch: Path) -> Secrets:
+    """Also of the configurations here, which the run may read, or a check only when it fails."""
+    (like := scratch / "new").touch()
+    in_project = passwords_in_project(project, like) if project else []
+    return Secrets((*in_project, *passwords_beside(Path.cwd())))
+
+
 def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]:
     """Check the image in `folder`; return the outcome, and the copy of the program that has run.
 
@@ -82,7 +101,10 @@ def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]
     with tempfile.TemporaryDirectory() as scratch:
         Path(scratch, "kept").touch()  # `Trials` removes empty folders around its own
         trials = Trials(steps, new_place(stored.place), Path(scratch, "unused"), ext4=True)
-        with masking(folder, secrets_of_steps(steps), ()), Workers(trials, 1) as workers:
+        # A copy prints the stand-in where the original has printed a password.
+        secrets = secrets_of_steps(steps).joined(Secrets((STAND_IN,)))
+        secrets = secrets.joined(_secrets_in(project, Path(scratch)))
+        with masking(folder, secrets, ()), Workers(trials, 1) as workers:
             how = (limit_s, stored.cause.kind != NO_RECOVERY)
             ending: Ending = workers.ask(Trials.check_kept, folder, *how)
             if ending.symptom and (folder / UNDAMAGED / "data").is_dir():

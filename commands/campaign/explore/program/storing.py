@@ -27,11 +27,11 @@ def explore_and_store(request: Request, store: Path, progress: ShowProgress) -> 
     folder = Store(store).new_folder(folder_name(f"explore-{request.name}"), start_time_now())
     explorer = Explorer(request, folder)
     with (
-        masking(folder, secrets_of_steps(request.steps), _WRITTEN_BY_STEPS),
+        masking(folder, secrets_of_steps(request.steps), _WRITTEN_BY_STEPS) as secrets,
         explorer.workers,
         progress("crash states", 0) as bar,
     ):
-        exploration = explorer.explore(bar.at)
+        exploration = explorer.explore(bar.at, secrets)
         # Imported this late, because every module makes each fork of a check slower.
         from reports.crash_page import render_crash_page  # noqa: PLC0415
 

@@ -13,6 +13,8 @@ from random import Random
 
 import msgspec
 
+from cluster.masking.in_force import put_in_force
+from cluster.masking.mask import Secrets
 from cluster.worlds.disks.crash_images.after_kill import after_kill
 from cluster.worlds.disks.crash_images.crash_states import (
     Candidate,
@@ -108,6 +110,10 @@ class Trials:
         self._first = first
         self._callers = Callers(first.recording, SourceLines(first.recording.stacks).of)
         import_all(first.late_imports)
+
+    def mask(self, secrets: Secrets) -> None:
+        """Mask these too in what the steps say."""
+        put_in_force(self, secrets.mask())
 
     def require_copy(self) -> None:
         """Raise UserMistake unless the check also accepts the undamaged result as an image."""
