@@ -91,6 +91,10 @@ PYTHON = f"{sys.executable} -Sc"
     [
         pytest.param(":>out/a", "ls out | grep -q a", "/out/a", id="files"),
         pytest.param("mkdir out/a", "ls out | grep -q a", "/out/a", id="folders"),
+        pytest.param("rm jobs/a", 'test -z "$(ls jobs)"', "/jobs/a", id="removed"),
+        pytest.param("mv jobs/a b", 'test -z "$(ls jobs)"', "/jobs/a", id="renamed"),
+        pytest.param(":>out/a; rm out/a", 'test -z "$(ls out)"', "", id="temporary"),
+        pytest.param("rm -r jobs", f"{PYTHON} 'import json'", "", id="tidied"),
         pytest.param("mkdir out/a", "test -d out/a", "/out/a", id="marker"),
         pytest.param("ln -s 1 out/b; mv out/b out/a", "readlink out/a", "/out/a", id="link"),
         pytest.param(
@@ -110,7 +114,9 @@ PYTHON = f"{sys.executable} -Sc"
 )
 def test_names_and_attributes_outside_the_folder_are_data_too(explore, writes, reads, named):
     """A listing counts only if the check needs the run's names in it."""
-    found = explore(f"{writes}; {RIGHT}", f"{reads} && {CHECK}", f"{PREPARE}; mkdir out")
+    prepare = f"{PREPARE}; mkdir out jobs; :>jobs/a"
+
+    found = explore(f"{writes}; {RIGHT}", f"{reads} && {CHECK}", prepare)
 
     assert (found["valid"], found["causes"]) == ("unknown" if named else True, [])
     assert not named or f"{named}, which no crash damages" in found["unknown"][0]

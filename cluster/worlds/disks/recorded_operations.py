@@ -165,6 +165,8 @@ class Recording(msgspec.Struct, kw_only=True):
     """What was refused because it cannot be recorded: keys of `calls.CURES`."""
     outside: list[str] = []
     """The files outside the folder that it has changed."""
+    removed_outside: list[str] = []
+    """Those of them that were there before, and that it has removed or renamed."""
     binds: bool = False
     """Whether it has given a socket an address."""
     late_output: bool = False

@@ -7,6 +7,7 @@ import socket
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from mmap import MAP_ANONYMOUS
+from struct import pack
 
 from cluster.worlds.disks.recording.allocation import allocate
 from cluster.worlds.disks.recording.tracer import Call, Handler, Tracer, from_here
@@ -33,10 +34,11 @@ def entry_at(path: str) -> str:
 
 class Accesses:
     """The handlers for one run of a program whose own folder is `place`. Paths lead through no
-    links. The program's listings of folders lack the files that are `hidden`.
+    links. The program's listings of folders lack those of the files `undone` that exist, and have
+    those that do not.
     """
 
-    def __init__(self, place: str, hidden: Collection[str] = ()) -> None:
+    def __init__(self, place: str, undone: Collection[str] = ()) -> None:
         self.read: set[str] = set()
         """The files that it has read or executed, unless it had replaced them before."""
         self.claimed: set[str] = set()
@@ -49,7 +51,10 @@ class Accesses:
         """Only those in `place`, where no interpreter looks for its modules."""
         self._listed: set[str] = set()
         self._attributes_read: set[str] = set()
-        self._hidden = frozenset(hidden)
+        self._hidden = {*filter(os.path.lexists, undone)}
+        self._added = sorted({*undone} - self._hidden)
+        self._to_add: dict[str, list[str]] = {}
+        """Folder -> the names that its listing under way has yet to get."""
         handlers = {
             NUMBERS[name]: (name, handler)
             for names, handler in self._table()
@@ -127,7 +132,10 @@ class Accesses:
 
     def _list(self, call: Call, descriptor: int, address: int, *_: int) -> None:
         self._listed.add(folder := call.name_of(descriptor))
-        if not self._hidden or (size := call.carry_out()) <= 0:
+        if not (self._hidden or self._added) or (size := call.carry_out()) < 0:
+            return
+        if not size:
+            self._add_entry(call, folder, address)
             return
         entries = _entries(call.read(address, size), _NAME_STARTS[call.name])
         shown = b"".join(
@@ -138,6 +146,18 @@ class Accesses:
             call.set_result(len(shown))
         else:  # no entry would mean the end of the folder
             call.repeat()
+
+    def _add_entry(self, call: Call, folder: str, address: int) -> None:
+        """At the end of a listing: let it go on with one more name, if one is left."""
+        if folder not in self._to_add:
+            places = map(os.path.split, self._added)
+            self._to_add[folder] = [name for parent, name in places if parent == folder]
+        if not self._to_add[folder]:
+            del self._to_add[folder]
+            return
+        entry = _entry_for(self._to_add[folder].pop(), _NAME_STARTS[call.name])
+        call.write(address, entry)
+        call.set_result(len(entry))
 
     def _read_attributes(self, call: Call, folder: int, address: int, *_: int) -> None:
         is_open = call.name in ("fgetxattr", "flistxattr")
@@ -175,6 +195,13 @@ def _entry_of(call: Call, folder: int, address: int) -> str:
     with suppress(OSError):  # a link in /proc is closed to us, or gone
         return entry_at(call.path(folder, address))
     return ""
+
+
+def _entry_for(name: str, name_start: int) -> bytes:
+    """Return an entry of a listing, with any inode and an unknown type."""
+    encoded = os.fsencode(name)
+    length = (name_start + len(encoded) + 2 + 7) // 8 * 8  # an end, a type, and whole words
+    return (pack("QQH", 1, 0, length).ljust(name_start, b"\0") + encoded).ljust(length, b"\0")
 
 
 def _entries(listing: bytes, name_start: int) -> Iterator[tuple[str, bytes]]:

@@ -85,6 +85,7 @@ class Calls:
         """The file whose next write fails, after a short one."""
         self._short_writes: list[Fault] = []
         self._outside: dict[str, None] = {}
+        self._removed_outside: list[str] = []
         self._filters = Filters()
         self._emptied: dict[File, str] = {}
         """Files that were truncated to nothing, each with the descriptor in /proc that had it."""
@@ -113,6 +114,7 @@ class Calls:
             refused=[*self._refused],
             short_writes=self._short_writes,
             outside=[*self._outside],
+            removed_outside=self._removed_outside,
             binds=self._binds,
             late_output=self._filters.late,
             needs_disk=self._needs_disk,
@@ -384,6 +386,8 @@ class Calls:
             self._refuse(call, errno.EBUSY, _OWN_FOLDER)
         elif not inside and target is None:
             self._moved_outside(old, new)
+            if not is_link and os.path.lexists(old):
+                self._name_changed_outside(old, is_removed=True)
         elif not inside or target is None:
             if os.path.lexists(old) and os.path.isdir(os.path.dirname(new.rstrip("/"))):
                 self._refuse(call, errno.EXDEV, MOVE_ACROSS)
@@ -408,7 +412,7 @@ class Calls:
             if call.carry_out() == 0:
                 self._files.removed(place, stack=self._stacks.of(call))
         elif os.path.isfile(path) or os.path.isdir(path) or os.path.islink(path):
-            self._name_changed_outside(path)
+            self._name_changed_outside(path, is_removed=True)
 
     def _change_attributes(self, call: Call, folder: int, address: int, *_: int) -> None:
         is_open = call.name in ("fchmod", "fsetxattr", "fremovexattr")
@@ -433,10 +437,12 @@ class Calls:
                 if is_stored(real := os.path.realpath(path)):
                     self._outside[real] = None
 
-    def _name_changed_outside(self, path: str) -> None:
+    def _name_changed_outside(self, path: str, *, is_removed: bool = False) -> None:
         """Like `_changed_outside`, but of a link it notes the link, and not its target."""
         with suppress(OSError):  # a link in /proc is gone
             if self._terminal and is_stored(entry := entry_at(path)):
+                if is_removed and entry not in self._outside:
+                    self._removed_outside.append(entry)
                 self._outside[entry] = None
 
     def _moved_outside(self, old: str, new: str) -> None:

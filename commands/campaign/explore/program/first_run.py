@@ -74,13 +74,19 @@ class FirstRun(msgspec.Struct, kw_only=True):
             if seen.has_read(file) or (seen.has_asked_for(file) and file not in folders)
         ]
 
+    def outside_in_listings(self, seen: Accesses) -> list[str]:
+        """Return the files `outside` whose folders a check has listed, except temporary ones."""
+        removed = {*self.recording.removed_outside}
+        listed = filter(seen.has_listed, self.outside)
+        return [file for file in listed if file in removed or os.path.lexists(file)]
+
 
 Watch = Callable[[Collection[str]], tuple[Ending, Accesses]]
-"""Checks an image, and hides these files from the check's listings of folders."""
+"""Checks an image, with listings of folders as if these files had not been made or removed."""
 
 
 def needed_names(listed: list[str], ending: Ending, watch: Watch) -> list[str]:
-    """Return the `listed` files if a check with this `ending` decides otherwise without them."""
+    """Return the `listed` files if to undo them changes the verdict of a check with this ending."""
     if not listed or ending.code is None:
         return []
     return listed if bool(watch(listed)[0].symptom) != bool(ending.symptom) else []
@@ -109,9 +115,9 @@ def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
     (imports := scratch / "imports").touch()
     limit_s = max(HANG_MIN_S, budget_s)
 
-    def watched(hidden: Collection[str] = ()) -> tuple[Ending, Accesses]:
+    def watched(undone: Collection[str] = ()) -> tuple[Ending, Accesses]:
         workplace.lay_out(image, scratch / LOADED)
-        return workplace.watch(steps.check, limit_s, output, hidden)
+        return workplace.watch(steps.check, limit_s, output, undone)
 
     check = steps.check if isinstance(steps.check, str) else noting_imports(steps.check, imports)
     began_s = time.monotonic()
@@ -130,7 +136,7 @@ def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
     import_all(first.late_imports)
     limit_s = hang_s(first.check_s)
     ending, seen = watched()
-    first.read, first.outside_listed = sorted(seen.read), [*filter(seen.has_listed, outside)]
+    first.read, first.outside_listed = sorted(seen.read), first.outside_in_listings(seen)
     first.outside_read = first.outside_used(seen) or needed_names(
         first.outside_listed, ending, watched
     )

@@ -279,12 +279,12 @@ class Trials:
             if not (ending := self.workplace.carry_out(check, limit_s, output)).lacks_a_call:
                 return ending, []
 
-        def watched(hidden: Collection[str] = ()) -> tuple[Ending, Accesses]:
+        def watched(undone: Collection[str] = ()) -> tuple[Ending, Accesses]:
             self.workplace.lay_out(image, self._loaded)
-            return self.workplace.watch(check, limit_s, output, hidden)
+            return self.workplace.watch(check, limit_s, output, undone)
 
         ending, seen = watched()
-        listed = [*filter(seen.has_listed, self._first.outside)]
+        listed = self._first.outside_in_listings(seen)
         if not ending.symptom and {*listed} <= {*self._first.outside_listed}:
             listed = []  # it has passed without these even when all was acknowledged
         return ending, self._first.outside_used(seen) or needed_names(listed, ending, watched)

@@ -201,15 +201,15 @@ class Workplace:
         return Ending(code if ended else None, self._tail() if code else "", limit_s)
 
     def watch(
-        self, step: Step, limit_s: float, output: bytes | None = None, hidden: Collection[str] = ()
+        self, step: Step, limit_s: float, output: bytes | None = None, undone: Collection[str] = ()
     ) -> tuple[Ending, Accesses]:
         """Do the same, more slowly, and also return what the step has used.
 
-        Its listings of folders lack the files that are `hidden`.
+        Its listings of folders are as if the files `undone` had not been made or removed.
         """
         if output is not None:
             Path(self.place, "output").write_bytes(output)
-        seen, log = Accesses(self.place, hidden), self._new_log()
+        seen, log = Accesses(self.place, undone), self._new_log()
         text = [] if output is None else [output.decode(errors="replace")]
 
         def start(be_traced: Callable[[], None]) -> None:
