@@ -79,7 +79,7 @@ def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: A
     assert "reprise" not in lab.run(0, "cat", "/proc/self/mounts")
 
 
-@pytest.mark.long("variants", gate=["folder"])
+@pytest.mark.long("variants", gate=["folder-unknown"])
 @pytest.mark.parametrize(("place", "valid"), [("data", True), ("folder", "unknown")])
 def test_the_disk_control_finds_where_a_host_keeps_the_log(place, valid, tmp_path, monkeypatch):
     """The store fsyncs each write, so it loses nothing in either place."""
@@ -90,7 +90,9 @@ def test_the_disk_control_finds_where_a_host_keeps_the_log(place, valid, tmp_pat
     (tmp_path / "store.py").write_text(SYNCING_STORE)
     command = ["python3", "{here}/store.py", "{address}", f"{{{place}}}"]
     file = tmp_path / "store.toml"
-    file.write_text(f'[system]\nprotocol = "redis"\ncommand = {json.dumps(command)}\n')
+    setup = '[["sh", "-c", "echo 1 > {data}/format"]]'  # an empty disk would need no control
+    keys = f"command = {json.dumps(command)}\nsetup = {setup}"
+    file.write_text(f'[system]\nprotocol = "redis"\n{keys}\n')
     loss = {"f": "power-loss", "when": {"kind": "at", "time_s": 1.0}, "targets": ["all"]}
 
     result = reprise.run(
