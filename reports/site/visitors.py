@@ -13,6 +13,7 @@ from typing import Final
 
 Address = tuple[str, int]
 
+_LSOF_S: Final = 10
 _TABLES: Final = {Path("/proc/net/tcp"): b"", Path("/proc/net/tcp6"): bytes(10) + b"\xff\xff"}
 """Linux's list of sockets -> what stands there before an IPv4 address."""
 
@@ -33,8 +34,11 @@ def is_listed_by_lsof(client: Address, server: Address, users: set[int]) -> bool
     """Return whether a process of one of the `users` has the socket. macOS has no ``/proc``."""
     ends = [f"{host}:{port}" for host, port in (client, server)]
     command = ["lsof", "-nP", "-Fn", "-a", f"-iTCP@{ends[0]}", "-u", ",".join(map(str, users))]
-    listed = subprocess.run(command, capture_output=True, text=True, check=False).stdout
-    return f"n{ends[0]}->{ends[1]}" in listed.splitlines()
+    try:
+        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=_LSOF_S)
+    except subprocess.TimeoutExpired:
+        return False
+    return f"n{ends[0]}->{ends[1]}" in done.stdout.splitlines()
 
 
 def _owners(client: Address, server: Address) -> set[int]:

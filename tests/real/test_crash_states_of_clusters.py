@@ -52,8 +52,8 @@ def subclass(folder, *lines):
 
 
 def test_an_exploration_counts_its_states_and_keeps_none_that_pass(tmp_path):
-    """The store has no defect."""
-    (temporary := tmp_path / "tmp").mkdir()
+    """The store has no defect. The path of a socket would not fit below this temporary folder."""
+    (temporary := tmp_path / ("tmp" * 30)).mkdir()
     words = [*EXPLORE, "--power", "--crashes", 6, "--store", tmp_path / "store", "--json"]
 
     done = command(*words, env={**os.environ, "TMPDIR": str(temporary)})

@@ -11,6 +11,7 @@ import os
 import pickle
 import signal
 import sys
+import tempfile
 import threading
 import time
 import traceback
@@ -37,6 +38,8 @@ _CLEANUP_S: Final = 20.0
 _EXIT_S: Final = 0.25
 _KILLED_S: Final = 2.0
 """Even a killed process can hang in the kernel; then it is left behind."""
+_TEMPORARY_FOLDER_BYTES: Final = 71
+"""Below a longer name, the path of the fork server's socket is too long for macOS or Linux."""
 _parent_ends: WeakSet[Connection] = WeakSet()
 """A forked worker closes its copies of these, or no worker would see that the parent is gone."""
 
@@ -47,13 +50,18 @@ class WorkerDied(RunFailed):
     exit_code = 0
 
 
+def _start_method(*, may_fork: bool) -> str:
+    # A fork server imports Reprise once more, which takes as long as a short simulated run.
+    if may_fork and is_safe_to_fork():
+        return "fork"
+    return "forkserver" if len(tempfile.gettempdirb()) <= _TEMPORARY_FOLDER_BYTES else "spawn"
+
+
 class WorkerProcess:
     """The parent's side of a worker, which makes one call at a time."""
 
     def __init__(self, preload: Sequence[str], *, may_fork: bool) -> None:
-        # A fork server imports Reprise once more, which takes as long as a short simulated run.
-        method = "fork" if may_fork and is_safe_to_fork() else "forkserver"
-        context: Any = multiprocessing.get_context(method)
+        context: Any = multiprocessing.get_context(_start_method(may_fork=may_fork))
         context.set_forkserver_preload([*preload])
         self.connection, theirs = multiprocessing.Pipe()
         _parent_ends.add(self.connection)

@@ -162,7 +162,8 @@ class Server(socketserver.ThreadingTCPServer):
 
 
 address, primary, folder, outside, methods, habit = sys.argv[1:]
-data, turn, started_s = Data(), Lock(), time.monotonic()
+data, turn = Data(), Lock()
+started_s = time.monotonic()
 own_log = replayed(folder)
 counted = Path(folder, "log").read_bytes().count(b"count") if habit == "index" else None
 outside_log = (methods or habit.startswith("moves")) and replayed(outside, counted)
