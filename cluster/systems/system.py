@@ -65,6 +65,7 @@ class Node:
         self.port = port
         self.data = data
         self.folder = folder
+        self._configuration: set[Path] = set()
         self.service = service_of(name)
         """The name of its service; ``"system"`` for the system's own nodes."""
         self.nodes: tuple[Node, ...] = (self,)
@@ -98,13 +99,18 @@ class Node:
         """
         if self._writes is not None:
             return self._writes(str(name), text)
-        path = self.folder / name
+        self._configuration.add(path := self.folder / name)
         path.write_text(text, encoding="utf-8")
         path.chmod(0o644)
         return path
 
     def __repr__(self) -> str:
         return f"Node({self.name!r}, address={self.address!r}, port={self.port})"
+
+
+def configuration_of(node: Node) -> set[Path]:
+    """Return the files that hooks have written for `node` on this machine, with `Node.write`."""
+    return node._configuration  # noqa: SLF001 - it is no part of a user's interface
 
 
 class Service(ABC):

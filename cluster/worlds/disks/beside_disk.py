@@ -5,7 +5,7 @@ That decides no verdict, since such a file may be a log. It only makes the disk 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from pathlib import Path
 
 from cluster.worlds.disks.written_files import WrittenFiles, folder_contents
@@ -14,13 +14,15 @@ from cluster.worlds.disks.written_files import WrittenFiles, folder_contents
 class FilesBesideDisk:
     """Compares at two times the `folder` of a node, and the files that its `processes` write."""
 
-    def __init__(self, folder: Path, processes: Callable[[], Iterable[int]]) -> None:
-        """Note the files as they are."""
-        self._folder, self._processes = folder, processes
-        self._in_folder = folder_contents(folder)
+    def __init__(
+        self, folder: Path, configuration: Container[Path], processes: Callable[[], Iterable[int]]
+    ) -> None:
+        """Note the files as they are. Hooks write the `configuration` anew at each start."""
+        self._folder, self._configuration, self._processes = folder, configuration, processes
+        self._in_folder = folder_contents(folder, configuration)
         self._open_files = WrittenFiles(folder, processes())
 
     def have_changed(self) -> bool:
         """Return whether one of them is new, or has another content."""
-        in_folder = folder_contents(self._folder) - self._in_folder
+        in_folder = folder_contents(self._folder, self._configuration) - self._in_folder
         return bool(in_folder or self._open_files.changed(self._processes()))

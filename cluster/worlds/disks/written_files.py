@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from zlib import crc32
@@ -76,9 +76,9 @@ class WrittenFiles:
                     yield link, status
 
 
-def folder_contents(folder: Path) -> set[tuple[int, ...]]:
+def folder_contents(folder: Path, left_out: Container[Path]) -> set[tuple[int, ...]]:
     """Return the size and the checksum of each file in the folder of a node, but for markers."""
-    files = files_below(folder, OURS)
+    files = ((path, status) for path, status in files_below(folder, OURS) if path not in left_out)
     return {_content(path, status) for path, status in files if status.st_size >= _MARKER_BYTES}
 
 

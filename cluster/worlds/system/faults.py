@@ -20,7 +20,7 @@ from cluster.systems.compose.deployment import containers_of
 from cluster.systems.compose.shared_networks import SharedNetworks
 from cluster.systems.dependency import Dependency
 from cluster.systems.shipped import Shipped
-from cluster.systems.system import System
+from cluster.systems.system import System, configuration_of
 from cluster.trace import LIMIT_LIFTED
 from cluster.worlds.damage import DamageImpossible, require_stopped
 from cluster.worlds.disks.beside_disk import FilesBesideDisk
@@ -198,11 +198,14 @@ class HostFaults(NodeProcesses):
 
     def files_beside_disks(self) -> dict[str, FilesBesideDisk]:
         """Note the files that each node has beside its disk now. A compose file's have none."""
-        hosts = {node: slot.host for node, slot in self._slots.items()}
         return {
-            node: FilesBesideDisk(host.folder, host.processes if self.name == "local" else list)
-            for node, host in hosts.items()
-            if isinstance(host, HostOnThisMachine) and not containers_of(self.system)
+            node: FilesBesideDisk(
+                slot.host.folder,
+                configuration_of(slot.node),
+                slot.host.processes if self.name == "local" else list,
+            )
+            for node, slot in self._slots.items()
+            if isinstance(slot.host, HostOnThisMachine) and not containers_of(self.system)
         }
 
     async def use_control_copies(self, work: Callable[[str, Copies], None]) -> None:
