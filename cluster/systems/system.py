@@ -97,9 +97,9 @@ class Node:
 
         `name` is relative to `folder`; a file on the node's disk has a whole path.
         """
+        self._configuration.add(path := self.folder / name)
         if self._writes is not None:
             return self._writes(str(name), text)
-        self._configuration.add(path := self.folder / name)
         path.write_text(text, encoding="utf-8")
         path.chmod(0o644)
         return path
@@ -109,7 +109,7 @@ class Node:
 
 
 def configuration_of(node: Node) -> set[Path]:
-    """Return the files that hooks have written for `node` on this machine, with `Node.write`."""
+    """Return the files that hooks have written for `node` with `Node.write`."""
     return node._configuration  # noqa: SLF001 - it is no part of a user's interface
 
 
