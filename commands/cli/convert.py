@@ -156,7 +156,7 @@ def _write(operations: list[Operation], to: str, origin: str, out: BinaryIO) -> 
         return
     WRITERS[to](operations, out)
     if FORMATS[origin].timed and not FORMATS[to].timed:
-        click.echo(f"reprise: left out, as {to} has no room for it: the real time", err=True)
+        click.echo(f"reprise: the real time is left out, because {to} cannot express it", err=True)
 
 
 def _of_the_workload(operations: list[Operation]) -> list[Operation]:

@@ -315,10 +315,10 @@ def _time_ns(sets: int, is_set: int, is_now: int, given: list[int]) -> int | Non
 
 
 def _fitted(value: bytes, request: bytes) -> bytes:
-    """Return `value`, or its length if the request has no room at all."""
-    (room,) = COUNT.unpack_from(request)
-    if not room:
+    """Return `value`, or its length if the request has no buffer."""
+    (buffer_bytes,) = COUNT.unpack_from(request)
+    if not buffer_bytes:
         return COUNT.pack(len(value))
-    if len(value) > room:
+    if len(value) > buffer_bytes:
         raise OSError(errno.ERANGE, "the buffer is too small")
     return value
