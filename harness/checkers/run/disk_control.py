@@ -22,6 +22,7 @@ from harness.history.joint import plain_name, workload_of
 from harness.history.operation import NEMESIS, READ_BACK, Operation
 from harness.history.values import frozen
 from harness.history.writes import may_have_written
+from harness.scenario import workloads_in
 
 KEEP_FILES: Final = "keep-files"
 PUT_DISKS_BACK: Final = "put-disks-back"
@@ -68,6 +69,7 @@ class DiskControl:
 
     def __init__(self, workload: str) -> None:
         self._workload = workload
+        self._must_read = any(name in STARTS_EMPTY for name in workloads_in(workload))
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
@@ -84,6 +86,8 @@ class DiskControl:
         if kept := _kept_data(before, without_disks):
             return obstructed(self.name, {}, not_on_disks(kept))
         reads = without_disks.completions
+        if self._must_read and not reads:
+            return self._inconclusive("nothing was read afterwards")
         if reads and not any(read.type == "ok" or read.error_code in _REFUSALS for read in reads):
             return self._inconclusive(f"no read got an answer afterwards ({reads[-1].error})")
         if changed_in_folders(history) and not self.is_data_back(history):
