@@ -122,6 +122,17 @@ class SearchLoop:
 
     def run(self) -> None:
         """Search, inside `deferring_interrupts`."""
+        self._run_and_record()
+        # A seed that passes while the others are stopped counts too, and needs its control.
+        is_over = self._must_stop or self.interrupted or self._recorder.has_failure
+        if not (is_over or self._executor.is_remote) and self._add_disk_control():
+            self._is_too_late = True
+            self._run_and_record()
+        if self._is_simulated and self._runner.store:
+            with self._noting_errors():
+                self._examine_failures()
+
+    def _run_and_record(self) -> None:
         with self._noting_errors():
             self._run_seeds()
         has_stopped = self._must_stop or self.interrupted
@@ -135,9 +146,14 @@ class SearchLoop:
         for result in sorted(results, key=lambda one: one.record.outcome == "cut off"):
             with self._noting_errors():
                 self._recorder.record(result, has_stopped=has_stopped)
-        if self._is_simulated and self._runner.store:
-            with self._noting_errors():
-                self._examine_failures()
+        self._pending.clear()
+
+    def _add_disk_control(self) -> bool:
+        """Plan the disk control if one is due, and return whether it was."""
+        if control := self._planner.next_disk_control():
+            self._budget = self._budget.with_time_for_a_control(time.time())
+            self._pending.append(_Pending(control))
+        return control is not None
 
     @contextmanager
     def _noting_errors(self) -> Iterator[None]:
@@ -180,9 +196,7 @@ class SearchLoop:
         executor = self._executor
         while self._unconfirmed and not self._stop_at_first and executor.has_room():
             self._start_confirmation(self._unconfirmed.popleft())
-        if control := self._planner.next_disk_control():
-            self._budget = self._budget.with_time_for_a_control(time.time())
-            self._pending.append(_Pending(control))
+        self._add_disk_control()
         self._start_states()
         # The way to another machine takes as long as a quick seed, so these wait there.
         queues = self._is_quick and executor.is_remote

@@ -29,6 +29,7 @@ from commands.campaign.search.determinism_check import NotDeterministic
 from commands.campaign.search.planner import Planner, SearchMode
 from commands.cli import search as command
 from harness.checkers.run.shared_data import DISTURBED
+from harness.checkers.run.unused_disks import NEEDS_CONTROL
 from harness.errors import RunFailed
 from harness.records.cause_groups import signatures_in
 from harness.run_result import RunResult
@@ -55,6 +56,7 @@ class Run(NamedTuple):
     takes_s: float = 1.0
     anomalies: tuple[str, ...] = ("lost",)
     is_cut_off: bool = False
+    needs_control: bool = False
 
     def results(self, scenario: Scenario) -> RunResult:
         valid, checkers, evidence = True, {}, []
@@ -67,6 +69,7 @@ class Run(NamedTuple):
             evidence = [{**about, "invariant": one, "what": one} for one in self.anomalies]
             valid, checkers["set"] = False, {"valid": False, "evidence": evidence}
         facts = {"kills": 1, DISTURBED: ["set"] if self.ends == "shared" else []}
+        facts |= {NEEDS_CONTROL: 1} if self.needs_control else {}
         about = {"seed": scenario.seed, "fingerprint": self.ends if scenario.simulated else ""}
         return RunResult.of(
             {"valid": valid, "checkers": checkers, "evidence": evidence, "facts": facts, **about}
@@ -131,7 +134,9 @@ class Script(Executor):
         if run.ends == "not started":
             raise RunFailed("it did not start")
         results = self.judged[attempt.number, attempt.is_second_try] = run.results(attempt.scenario)
-        is_excused = attempt.is_trial and run.ends == "shared"
+        # To read foreign values explains too many values, but not too few.
+        lacks_values = bool({"lost", "stale"} & {*run.anomalies})
+        is_excused = attempt.is_trial and run.ends == "shared" and not lacks_values
         if run.ends not in ("valid", "idle") and not is_excused:
             self.findings.append(results)
         is_stored = attempt.scenario.system in ("redis", OWN) or run.is_cut_off
@@ -216,6 +221,7 @@ RUNS = st.builds(
     st.sampled_from([1.0, 1.0, 2.0, 3.0, 7.0, 15.0, 50.0]),
     st.lists(st.sampled_from(["lost", "stale", "twice", "torn"]), min_size=1, unique=True),
     st.sampled_from([False, False, False, True]),
+    st.just(False),
 )
 
 
@@ -358,6 +364,16 @@ def test_runs_that_outlast_the_budget_are_cut_off_and_counted(tmp_path) -> None:
 
     assert others(script) == [("unchecked", 1)]
     assert 100 < script.now_s < 103
+
+
+def test_a_seed_that_passes_just_after_the_budget_gets_its_disk_control(tmp_path) -> None:
+    """Without it, a store whose seeds take most of the budget could never pass."""
+    runs = [Run(takes_s=102, needs_control=True), Run(takes_s=10)]
+    options = {"seeds": 1, "budget_s": 100, "mode": SearchMode()}
+
+    script = searched(tmp_path, "joint", runs, **options)
+
+    assert (len(script.started), script.code) == (2, 0)
 
 
 @pytest.mark.parametrize(("is_cut_off", "end_s"), [(False, 20), (True, 30)])

@@ -11,7 +11,7 @@ def verdict_with(*reads):
     started = {"process": NEMESIS, "type": "info", "f": CATCH_UP, "value": {"behind": {}}}
     write = [{"process": 0, "type": kind, "f": "add", "value": 1} for kind in ("invoke", "ok")]
     events = [*write, started, started, *reads, started]
-    history = [Operation(index=index, time=index, **event) for index, event in enumerate(events)]
+    history = [Operation(index=index, **event) for index, event in enumerate(events)]
     return DiskControl("set").check(SimpleNamespace(history=history))
 
 
